@@ -47,6 +47,7 @@ function plan() {
     ${codeBlock("docs/rolling-out.md", "sh", "> xrs.yaml").replaceAll("xbuckets", "xzones")}
     kubectl get xrd xzones.example.crossplane.io --output yaml > xrd.yaml
     mkdir -p crds && cp xrd.yaml crds
+    cp ${root}/examples/package/policy.cedar .
     ${gate.trimEnd().replace("markdown", "json")} || echo $?`);
   const [report, code = "0"] = output.trimEnd().split("\n");
   return { code: Number(code), ...JSON.parse(report) };

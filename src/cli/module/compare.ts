@@ -25,7 +25,7 @@ import {
   readRequestFiles,
   type RequestFiles,
 } from "../pipeline/request-files.js";
-import { hasRequired } from "../pipeline/request-options.js";
+import { hasFlagFor } from "../pipeline/request-options.js";
 import { credentialsByName } from "../pipeline/secrets.js";
 import type { CompareContext } from "./compare/context.js";
 import {
@@ -43,7 +43,10 @@ import {
 import { compositionSamples } from "./compare/inputs/xrs/composite-resources.js";
 import { startupRedactor } from "./compare/redaction.js";
 import { adviceFor, printAdvice } from "./compare/report/advice/advice.js";
-import { printAfterPass } from "./compare/report/advice/passed.js";
+import {
+  printAfterPass,
+  SERVER_SCOPE,
+} from "./compare/report/advice/passed.js";
 import { rollbackNotes } from "./compare/report/advice/rollback.js";
 import { standInNotes } from "./compare/report/advice/stand-ins.js";
 import { REPORTS } from "./compare/report/report.js";
@@ -106,6 +109,7 @@ the step's credentials. Each request is sent at least 3 times, and a few hundred
 needed to tell a difference from chance. A field that varies in only one version is a change.
 A value that both versions generate is inconclusive without --allow-generated.
 An XR that lists resources is inconclusive against a server without --observed-resources.
+So is a Synced XR for which both sides leave a resource behind, as after a forgotten --env.
 Stderr names what to export or declare. After a pass, it has each side's median time per call, and
 the module push command.
 
@@ -162,8 +166,10 @@ async function compare(
     onUnread: (file, reason) => unread.push(unusableFile(file, reason)),
   };
   const isComplete = options.allowUnmatched === true;
+  const isSupplied: CompareContext["isSupplied"] = (kind) =>
+    isComplete || hasFlagFor(kind, requestOptions);
   const pool =
-    hasRequired(requestOptions) || isComplete
+    isSupplied("resources") || isSupplied("schemas")
       ? { ...files.pool, keepsGiven: true, isComplete }
       : null;
   const parts = await openRunRuntime(
@@ -219,6 +225,7 @@ async function compare(
       versions: { old, new: next },
       parts,
       pool,
+      isSupplied,
       kinds,
       allowsChanges: options.allowChanges ?? false,
       allowsEgress,
@@ -283,8 +290,14 @@ async function compare(
       }),
     );
     kinds.reportUnchecked(files.pool.diagnostics);
-    const code = exitCodeOf(findings);
-    if (code === 0) {
+    // An export without XRs is an error, so each of its XRs is then listed as not reached.
+    const isGateOnExport =
+      options.xrs !== undefined &&
+      servers.length === 0 &&
+      compareContext.allowsChanges;
+    const code = exitCodeOf(findings, options.allowChanges, isGateOnExport);
+    if (code === 0 && servers.length > 0) print(SERVER_SCOPE);
+    if (exitCodeOf(findings) === 0) {
       const sample = samples[compared.findIndex(({ failure }) => !failure)];
       const passed = { file: sides?.new ?? "", sample, replacement };
       await printAfterPass(passed, compareContext, options, print);
@@ -292,12 +305,7 @@ async function compare(
       for (const advice of adviceFor(compareContext.needs, manifest, options))
         printAdvice(advice, print);
     }
-    // An export without XRs is an error, so each of its XRs is then listed as not reached.
-    const isGateOnExport =
-      options.xrs !== undefined &&
-      servers.length === 0 &&
-      compareContext.allowsChanges;
-    return exitCodeOf(findings, options.allowChanges, isGateOnExport);
+    return code;
   } finally {
     for (const server of servers) await server.close();
     await parts.close();

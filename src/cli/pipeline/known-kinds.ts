@@ -15,7 +15,7 @@ import {
   scopeOfKind,
 } from "../crossplane/kinds.js";
 import { withFlagPrefix } from "../files/flag-prefix.js";
-import { textOrEmpty } from "../files/objects/fields.js";
+import { objectOrEmpty, textOrEmpty } from "../files/objects/fields.js";
 import type { TypeMeta } from "../files/objects/kubernetes-object.js";
 import { findDefinition, isDefinition, readCrds } from "./crds.js";
 import type { RequestFiles } from "./request-files.js";
@@ -116,10 +116,11 @@ function openObject(schema: JsonObject): JsonObject {
   return isOpen ? { ...rest, ...OPEN } : schema;
 }
 
-function hasCelRules(schema: JsonValue | undefined): boolean {
+export function hasCelRules(schema: JsonValue | undefined): boolean {
   if (typeof schema !== "object" || schema === null) return false;
+  const rules = objectOrEmpty(schema)["x-kubernetes-validations"];
   return (
-    "x-kubernetes-validations" in schema ||
+    (Array.isArray(rules) && rules.length > 0) ||
     Object.values(schema).some(hasCelRules)
   );
 }

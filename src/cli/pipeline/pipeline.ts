@@ -153,14 +153,18 @@ export function firstRequest(
   return stepRequest(inputs, step, { observed, desired, context });
 }
 
-/** The resources that a step declares, and that nothing in the files matches. */
+/** The resources and schemas that a step declares, and that nothing in the files matches. */
 export function unmatchedDeclarations(
   step: Step,
   request: RunFunctionRequest,
 ): Requirement[] {
-  return [...step.requiredResources.keys()]
+  const resources = [...step.requiredResources.keys()]
     .filter((name) => request.requiredResources[name]?.items.length === 0)
     .map((name) => ({ name }));
+  const schemas = [...step.requiredSchemas]
+    .filter(([name]) => request.requiredSchemas[name]?.openapiV3 === undefined)
+    .map(([name, schemaOf]) => ({ name, schemaOf }));
+  return [...resources, ...schemas];
 }
 
 function initialState({ context }: RenderInputs): PipelineState {

@@ -35,11 +35,15 @@ import {
   type KnownKinds,
 } from "./known-kinds.js";
 import {
+  hasFlagFor,
   hasObserved,
-  hasRequired,
   type RequestOptions,
 } from "./request-options.js";
-import { type Requirement, supplyingFlags } from "./requirements.js";
+import {
+  type Requirement,
+  requirementKind,
+  supplyingFlags,
+} from "./requirements.js";
 
 export interface PreviewOptions extends RequestOptions, KindOptions {
   readonly failOnDelete?: true;
@@ -106,7 +110,7 @@ export function reportPreview(
     enforceFailOnDelete(
       plan,
       reconcile,
-      hasRequired(options) ? [] : preview.unmet,
+      preview.unmet.filter((one) => !hasFlagFor(requirementKind(one), options)),
     );
 }
 

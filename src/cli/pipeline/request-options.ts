@@ -3,6 +3,7 @@ import { type Command, Option } from "commander";
 
 import { append, appendPair, type Pair } from "../common/options.js";
 import { excludeOption } from "../files/directories/input-files.js";
+import type { RequirementKind } from "./requirements.js";
 
 export interface XrOptions {
   readonly xrName?: string;
@@ -37,10 +38,16 @@ export function hasObserved(options: RequestOptions): boolean {
   return (options.observedResources ?? options.observed) !== undefined;
 }
 
-/** Whether the options say what functions get for their requirements, even if that is nothing. */
-export function hasRequired(options: RequestOptions): boolean {
-  const { extraResources, requiredResources, requiredSchemas } = options;
-  return (requiredResources ?? extraResources ?? requiredSchemas) !== undefined;
+/** Whether the options specify what functions get for one kind of requirement, even if that is nothing. */
+export function hasFlagFor(
+  kind: RequirementKind,
+  { extraResources, requiredResources, requiredSchemas }: RequestOptions,
+): boolean {
+  const given = {
+    resources: requiredResources ?? extraResources,
+    schemas: requiredSchemas,
+  };
+  return given[kind] !== undefined;
 }
 
 /** The files and directories that the options name. */

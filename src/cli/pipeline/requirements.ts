@@ -178,11 +178,16 @@ export function unmetRequirements(
   ];
 }
 
+/** Each kind has its own flag. */
+export type RequirementKind = "resources" | "schemas";
+
+export function requirementKind({ schemaOf }: Requirement): RequirementKind {
+  return schemaOf === undefined ? "resources" : "schemas";
+}
+
 /** Names the flags that can supply the requirements. */
 export function supplyingFlags(requirements: readonly Requirement[]): string {
-  const flags = requirements.map(({ schemaOf }) =>
-    schemaOf === undefined ? "--required-resources" : "--required-schemas",
-  );
+  const flags = requirements.map((one) => `--required-${requirementKind(one)}`);
   return [...new Set(flags)].sort().join(" and ");
 }
 

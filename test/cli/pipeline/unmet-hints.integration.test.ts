@@ -1,5 +1,8 @@
 /** Each hint about an unmet requirement names the flags that supply it. */
+import { readFileSync } from "node:fs";
+
 import { beforeEach, describe, expect, it } from "vitest";
+import { parse } from "yaml";
 
 import {
   composition,
@@ -48,7 +51,7 @@ describe.each([
   ["a schema", NEEDS_SCHEMA, ["--required-schemas"]],
   ["both", { ...NEEDS_RESOURCE, ...NEEDS_SCHEMA }, Object.keys(VALUES)],
 ])("a module that requires %s", (_name, requirements, flags) => {
-  const { record, run, write } = withBuckets(useInProcessWorkspace());
+  const { at, record, run, write } = withBuckets(useInProcessWorkspace());
 
   beforeEach(async () => {
     write("needy.wasm", await cannedModule({ requirements }));
@@ -81,4 +84,50 @@ describe.each([
     expect(result.code, result.stdout + result.stderr).toBe(0);
     expect(result.stdout).not.toContain("requires");
   });
+
+  /** Each flag is still named if only the other one is given. */
+  async function expectOwnFlags(args) {
+    for (const flag of flags) {
+      const [other, value] = Object.entries(VALUES).find(
+        ([one]) => one !== flag,
+      );
+      const { code, stderr, stdout } = await run(`${args} ${other} ${value}`);
+      expect(stdout + stderr).toContain(flag);
+      expect(code, stdout + stderr).toBe(2);
+    }
+  }
+
+  it.each(COMMANDS)("needs each kind's own flag, in %s", (_where, args) =>
+    expectOwnFlags(args),
+  );
+
+  it.each(COMMANDS.filter(([, args]) => /(?:one|two)\.yaml/u.test(args)))(
+    "needs those flags if the step declares that instead, in %s",
+    async (_where, args) => {
+      // Neither has a match in the files, which a given flag accepts.
+      const absent = {
+        requirementName: "needed",
+        apiVersion: "v1",
+        kind: "Pod",
+      };
+      const declared = {
+        ...(requirements.resources && {
+          requiredResources: [{ ...absent, name: "settings" }],
+        }),
+        ...(requirements.schemas && { requiredSchemas: [absent] }),
+      };
+      write("needy.wasm", await cannedModule({ context: { is: "needy" } }));
+      for (const file of ["one.yaml", "two.yaml"]) {
+        const edited = parse(readFileSync(at(file), "utf8"));
+        edited.spec.pipeline[0].requirements = declared;
+        write(file, edited);
+      }
+
+      expect((await run(args)).code).toBe(2);
+      await expectOwnFlags(args);
+      const supplied = flags.map((flag) => `${flag} ${VALUES[flag]}`).join(" ");
+      const result = await run(`${args} ${supplied}`);
+      expect(result.code, result.stdout + result.stderr).toBe(0);
+    },
+  );
 });

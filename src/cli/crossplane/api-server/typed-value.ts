@@ -10,14 +10,18 @@ import { fieldList, textOrEmpty } from "../../files/objects/fields.js";
 import { type FieldError, fieldError } from "./field-error.js";
 import { fieldSchema, itemSchema } from "./structural-schema.js";
 
+const MAP_KEYS = "x-kubernetes-list-map-keys";
+
 /**
  * Returns the errors that fail every apply to an object, whichever fields the patch has.
  * @param value the stored value, with its defaults
+ * @param isInAtomicList whether validation compares an enclosing list with its stored form as a whole
  */
 export function conversionErrors(
   value: JsonValue,
   schema: JsonObject,
   at: string,
+  isInAtomicList = false,
 ): FieldError[] {
   if (value === null) return [];
   const actual = Array.isArray(value) ? "array" : typeof value;
@@ -27,8 +31,13 @@ export function conversionErrors(
     ];
   if (Array.isArray(value))
     return value.flatMap((item) => [
-      ...keyErrors(item, schema, `${at}[]`),
-      ...conversionErrors(item, itemSchema(schema) ?? {}, `${at}[]`),
+      ...keyErrors(item, schema, `${at}[]`, isInAtomicList),
+      ...conversionErrors(
+        item,
+        itemSchema(schema) ?? {},
+        `${at}[]`,
+        isInAtomicList || !(MAP_KEYS in schema),
+      ),
     ]);
   if (!isJsonObject(value)) return [];
   return Object.entries(value).flatMap(([name, field]) =>
@@ -36,6 +45,7 @@ export function conversionErrors(
       field,
       fieldSchema(schema, name) ?? {},
       appendFieldPath(at, name),
+      isInAtomicList,
     ),
   );
 }
@@ -50,16 +60,23 @@ function isConvertible(actual: string, { format, type }: JsonObject): boolean {
   return actual === type;
 }
 
-/** An item of a map list needs at least one of the list's keys. */
+/**
+ * The conversion needs one of a map list's keys in each item. Validation needs all of them to find
+ * the item's stored form, without which it rejects the missing key as a new error.
+ */
 function keyErrors(
   item: JsonValue,
   listSchema: JsonObject,
   at: string,
+  isInAtomicList: boolean,
 ): FieldError[] {
-  const keys = listSchema["x-kubernetes-list-map-keys"];
+  const keys = listSchema[MAP_KEYS];
   if (!Array.isArray(keys) || !isJsonObject(item)) return [];
-  const names = keys.map(textOrEmpty);
-  return names.some((name) => Object.hasOwn(item, name))
+  const missing = keys
+    .map(textOrEmpty)
+    .filter((name) => !Object.hasOwn(item, name));
+  const isTolerated = isInAtomicList && missing.length < keys.length;
+  return missing.length === 0 || isTolerated
     ? []
-    : [fieldError(at, `missing the list's key ${fieldList(names)}`)];
+    : [fieldError(at, `missing the list's key ${fieldList(missing)}`)];
 }

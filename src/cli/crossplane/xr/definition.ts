@@ -38,6 +38,7 @@ import {
   check,
   checkApplied,
   type Checked,
+  mapSchema,
   OPEN,
   uncheckedNote,
   withDefaults,
@@ -113,15 +114,21 @@ function storedStatus(
 
 /**
  * Returns the errors with which an XRD stops an XR from a cluster. An export in another version than
- * Crossplane's may have other fields, so it shows none.
+ * Crossplane's may have other fields, so those are not checked.
  * @param xr the result of {@link applyDefinition}
  */
 export function storedXrErrors(
   xr: KubernetesObject,
   definition: KubernetesObject,
 ): WriteError[] {
+  if (storedUid(xr.object) === "") return [];
   const reconciled = referenceableVersion(definition) ?? xr.apiVersion;
-  if (storedUid(xr.object) === "" || xr.apiVersion !== reconciled) return [];
+  const type = { apiVersion: reconciled, kind: xr.kind };
+  if (objectOrEmpty(findVersion(type, definition)?.value)["served"] === false) {
+    const message = `the XRD does not serve its referenceable version ${printable(reconciled, 400)}, so Crossplane cannot read the XR: set served: true`;
+    return [{ isImmediate: true, fields: [], message }];
+  }
+  if (xr.apiVersion !== reconciled) return [];
   return writeErrors(xr.object, storedSchema(xr, definition) ?? {});
 }
 
@@ -272,7 +279,7 @@ function schemasOf(
 ): { spec: JsonObject; status: JsonObject } {
   const written = path(version, "schema", "openAPIV3Schema", "properties");
   const kept = (name: string, keywords: readonly string[]): JsonObject =>
-    pick(objectOrEmpty(member(written, name).value), [
+    pick(withoutEmptyKeywords(objectOrEmpty(member(written, name).value)), [
       "properties",
       ...keywords,
     ]);
@@ -293,6 +300,25 @@ function schemasOf(
     spec: { ...spec, properties },
     status: { ...status, properties: statusProperties },
   };
+}
+
+/** Validators are cached by schema object, so all XRs must get the same copy. */
+const generatedSchemas = new WeakMap<JsonObject, JsonObject>();
+
+/** Crossplane's Go types omit an empty keyword. Only a default may be an empty string or list. */
+function withoutEmptyKeywords(schema: JsonObject): JsonObject {
+  const isSet = ([keyword, value]: [string, JsonValue]): boolean => {
+    const isEmpty =
+      value === "" || (Array.isArray(value) && value.length === 0);
+    return value !== null && (keyword === "default" || !isEmpty);
+  };
+  const generated =
+    generatedSchemas.get(schema) ??
+    mapSchema(schema, (part) =>
+      Object.fromEntries(Object.entries(part).filter(isSet)),
+    );
+  generatedSchemas.set(schema, generated);
+  return generated;
 }
 
 /** Declares fields that may have any content. */

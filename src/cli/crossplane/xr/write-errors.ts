@@ -31,7 +31,7 @@ export function writeErrors(xr: JsonObject, schema: JsonObject): WriteError[] {
     errors.push({
       isImmediate: true,
       fields: unconvertible.flatMap(({ fields }) => fields),
-      message: `the API server cannot read the stored XR under its XRD, so every reconcile fails: ${fieldList(unconvertible.map(({ message }) => message))}`,
+      message: `the API server rejects the stored XR under its XRD, so every reconcile fails: ${fieldList(unconvertible.map(({ message }) => message))}. Add a new field instead of changing a type, and give a list's new key a default`,
     });
   const problem = specProblem(
     objectOrEmpty(xr["spec"]),

@@ -2,7 +2,7 @@
 import type { Runtime } from "../../../runtime/create.js";
 import type { Pair } from "../../common/options.js";
 import type { Kinds } from "../../crossplane/kinds.js";
-import type { Pool } from "../../pipeline/requirements.js";
+import type { Pool, RequirementKind } from "../../pipeline/requirements.js";
 import type { Timeout } from "../../pipeline/routed-client.js";
 import type { Needs } from "./needs.js";
 import type { Both } from "./sides.js";
@@ -14,6 +14,8 @@ export interface CompareContext {
   readonly parts: Runtime;
   /** The resources that modules can require; null = the cluster's resources are unknown. */
   readonly pool: Pool | null;
+  /** Whether the kind's own flag, or `--allow-unmatched`, is given. */
+  readonly isSupplied: (kind: RequirementKind) => boolean;
   readonly kinds: Kinds;
   /** Whether `--allow-changes` is given. */
   readonly allowsChanges: boolean;

@@ -10,8 +10,8 @@ import {
 import type { FieldEdit, PipelineStep } from "./pipelines.js";
 
 /** Each pattern matches a function's name, its package or its input's API group. */
-const ONLY_ANNOTATES =
-  /auto-?ready|ready$|readiness|automatically-detect-ready|status-transformer|tag-manager/u;
+const AUTO_READY = /auto-?ready|automatically-detect-read(?:y|iness)/u;
+const ONLY_ANNOTATES = /status-transformer|tag-manager/u;
 const ONLY_SETS_CONTEXT = /environment-?configs|extra-resources/u;
 const FILTERS = /cel-filter/u;
 const SEQUENCER = /sequencer/u;
@@ -23,8 +23,18 @@ export function isUnpredictable(step: PipelineStep): boolean {
   return (
     !isPatchAndTransform(step) &&
     !matches(step, SEQUENCER) &&
+    !isAutoReady(step) &&
     !matches(step, ONLY_ANNOTATES) &&
     !onlySetsContext(step)
+  );
+}
+
+/** Whether only its package can show if a step is auto-ready. */
+export function mayBeAutoReady(step: PipelineStep): boolean {
+  return (
+    isUnpredictable(step) &&
+    step.packages.length === 0 &&
+    [step.functionName, step.name].some((one) => /read(?:y|iness)/u.test(one))
   );
 }
 
@@ -77,13 +87,20 @@ export function mayUseXrField(
   );
 }
 
+/** The other functions need an input. A step with an input may be a template, whatever its name is. */
+function isAutoReady(step: PipelineStep): boolean {
+  return (
+    matches(step, AUTO_READY) ||
+    (step.input === null && AUTO_READY.test(step.name))
+  );
+}
+
 function matches(
-  { functionName, input, name, packages }: PipelineStep,
+  { functionName, input, packages }: PipelineStep,
   pattern: RegExp,
 ): boolean {
-  // A step with an input may be a template, whatever its name is.
-  const inputOrName = textOrEmpty(input?.["apiVersion"] ?? name);
-  return [functionName, inputOrName, ...packages].some((one) =>
+  const apiVersion = textOrEmpty(input?.["apiVersion"]);
+  return [functionName, apiVersion, ...packages].some((one) =>
     pattern.test(one),
   );
 }

@@ -1,5 +1,5 @@
 /** The gate judges a pull request against the export, also if it edits a file that both sides get. */
-import { describe, expect, it } from "vitest";
+import { beforeEach, describe, expect, it } from "vitest";
 
 import { inputOf, xr } from "../../../support/buckets.js";
 import { missingTool } from "../../../support/tools.js";
@@ -223,62 +223,203 @@ describe.skipIf(missingTool("go"))("module compare against the export", () => {
     );
   });
 
-  it.each([
-    ["a template", TEMPLATES, 0],
-    [
-      "a patch of the name",
-      patching({
-        resources: [
-          {
-            name: "db",
-            patches: [
-              { toFieldPath: `metadata.annotations[${EXTERNAL_NAME}]` },
-            ],
-          },
-        ],
-      }),
-      0,
-    ],
-    [
-      "another patch",
-      patching({
-        resources: [{ name: "db", patches: [{ toFieldPath: "spec.size" }] }],
-      }),
-      2,
-    ],
-  ])(
-    "evaluates another external name on both sides, before %s",
-    async (_name, step, code) => {
-      const named = (name) => ({
-        ...OTHER_KIND,
-        kind: "Database",
-        metadata: {
-          name: "db",
-          namespace: "a",
-          annotations: {
-            [EXTERNAL_NAME]: name,
-            "crossplane.io/composition-resource-name": "db",
-          },
+  describe("another external name on both sides", () => {
+    const LEFT_BEHIND =
+      /both versions leave the existing resource "db" behind/u;
+    const named = (name) => ({
+      ...OTHER_KIND,
+      kind: "Database",
+      metadata: {
+        name: "db",
+        namespace: "a",
+        annotations: {
+          [EXTERNAL_NAME]: name,
+          "crossplane.io/composition-resource-name": "db",
         },
-      });
-      keepPipeline(
-        moduleStep("db", [{ compose: "db", fields: named("default") }]),
-        step,
-      );
+      },
+    });
+    const naming = (step, name) =>
+      moduleStep(step, [{ compose: "db", fields: named(name) }]);
+    const serveName = (name) =>
+      serve(() => ({
+        desired: { resources: { db: { resource: named(name) } } },
+      }));
+    const patchOf = (toFieldPath) =>
+      patching({ resources: [{ name: "db", patches: [{ toFieldPath }] }] });
+
+    function writeDatabase(status = synced(), own = {}) {
       const resourceRefs = [{ ...OTHER_KIND, kind: "Database", name: "db" }];
       write("xrs.yaml", {
-        ...xr("a/shop", { crossplane: { resourceRefs } }),
-        status: synced(),
+        ...xr("a/shop", { crossplane: { ...own, resourceRefs } }),
+        status,
       });
       write("observed.yaml", named("chosen"));
+    }
+
+    beforeEach(() => writeDatabase());
+
+    it.each([
+      ["a template", TEMPLATES, "", 2],
+      [
+        "a skipped template",
+        TEMPLATES,
+        "--skip-function function-go-templating",
+        0,
+      ],
+      [
+        "skipped auto-ready",
+        containerStep("auto-ready"),
+        "--skip-function function-auto-ready",
+        2,
+      ],
+      [
+        "a patch of the name",
+        patchOf(`metadata.annotations[${EXTERNAL_NAME}]`),
+        "",
+        0,
+      ],
+      ["another patch", patchOf("spec.size"), "", 2],
+    ])("is evaluated before %s", async (_name, step, flags, code) => {
+      keepPipeline(naming("db", "default"), step);
+
+      expectReport(await gate(`${COMPOSITIONS} ${flags}`), code, LEFT_BEHIND);
+    });
+
+    it("names the remedies before a template, and passes if that restores the name", async () => {
+      const { port } = await serveName("chosen");
+      keepPipeline(naming("db", "default"), TEMPLATES);
 
       expectReport(
-        await gate(COMPOSITIONS),
-        code,
-        /both versions leave the existing resource "db" behind/u,
+        await gate(MODULES),
+        2,
+        /"go-templating" may restore .*--target.*--skip-function/u,
       );
-    },
-  );
+      expectReport(
+        await gate(
+          `${MODULES} --target function-go-templating=127.0.0.1:${port}`,
+        ),
+        0,
+        "1 of 1 the same",
+      );
+    });
+
+    describe("against a server", () => {
+      async function compareServers(name, later = [], flags = "") {
+        const { url } = await serveName(name);
+        keepPipeline(containerStep("shop"), ...later);
+        return await compare(
+          `${url} ${url} ${FILES} --function function-shop ${flags}`,
+        );
+      }
+
+      it.each([
+        ["no later step", []],
+        ["a later template", [TEMPLATES]],
+        [
+          "a later module that keeps the name",
+          [moduleStep("last", composes("other"))],
+        ],
+      ])("is inconclusive with %s", async (_name, later) => {
+        const result = await compareServers("default", later);
+
+        expectReport(
+          result,
+          2,
+          /from "chosen" to "default".*--env.*--allow-delete/u,
+        );
+        expect(result.stderr).not.toContain("only the given variables");
+      });
+
+      it.each([
+        ["the exported name", "chosen", [], "--include-creation"],
+        [
+          "a later module that restores it",
+          "default",
+          [naming("last", "chosen")],
+          "",
+        ],
+        [
+          "an accepted loss",
+          "default",
+          [],
+          "--allow-changes --allow-delete db",
+        ],
+      ])(
+        "passes with %s, and states its limit",
+        async (_name, name, later, flags) => {
+          expectReport(
+            await compareServers(name, later, flags),
+            0,
+            "both sides had only the given variables and files",
+          );
+        },
+      );
+
+      it("passes an XR that is not Synced, and notes one on an older revision", async () => {
+        writeDatabase(synced("False"));
+        expectReport(await compareServers("default"), 0, "1 of 1 the same");
+        writeDatabase(synced(), HELD_BACK);
+        expectReport(
+          await compareServers("default"),
+          0,
+          /before you move it .* "db" behind/u,
+        );
+      });
+    });
+  });
+
+  describe("a renamed context key before a step that cannot run", () => {
+    function gateBefore(step, name, flags = "") {
+      const withKey = (key) => [{ compose: "db" }, { context: { [key]: "a" } }];
+      keepPipeline(
+        moduleStep("db", {
+          rules: withKey("keep"),
+          nextRules: withKey("retain"),
+        }),
+        { step, functionRef: { name } },
+      );
+      writeExport({ resources: ["db"] });
+      return gate(`${MODULES} ${flags}`);
+    }
+
+    it.each([
+      ["ready", "function-auto-ready"],
+      ["detect-readiness", "crossplane-contrib-function-auto-ready"],
+      ["last", "autoready"],
+      ["automatically-detect-ready-composed-resources", "function-last"],
+      ["automatically-detect-readiness", "function-last"],
+    ])("passes for auto-ready as the step %s of %s", async (step, name) => {
+      expectReport(await gateBefore(step, name), 0, "1 changed");
+    });
+
+    it.each([
+      ["until-ready", "function-gates", "--functions"],
+      ["gates", "function-readiness-gates", "--functions"],
+      ["gates", "function-wait-ready", "--functions"],
+      ["extra-resources", "function-extras", "--target"],
+    ])("is inconclusive for the step %s of %s", async (step, name, remedy) => {
+      expectReport(await gateBefore(step, name), 2, remedy);
+    });
+
+    it("passes if --functions has the package of auto-ready", async () => {
+      write("functions.yaml", {
+        apiVersion: "pkg.crossplane.io/v1",
+        kind: "Function",
+        metadata: { name: "function-ready" },
+        spec: { package: "example.org/function-auto-ready:v1" },
+      });
+
+      expectReport(
+        await gateBefore(
+          "ready",
+          "function-ready",
+          "--functions functions.yaml",
+        ),
+        0,
+        "1 changed",
+      );
+    });
+  });
 
   it("assumes that a later template adds a required field of the status", async () => {
     const first = moduleStep("db", [{ status: { db: { host: "a" } } }]);

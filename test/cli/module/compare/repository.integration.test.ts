@@ -99,7 +99,29 @@ describe.skipIf(missingTool("go"))("module compare of a repository", () => {
       );
     });
 
-    it("names a compared kind that it does not define", async () => {
+    it.each([
+      ["an unchanged Composition", {}, "--allow-changes"],
+      ["an edit of another one", QUEUES, "--allow-changes --xrs queue.yaml"],
+      ["an XR that Git replaces", {}, "--allow-changes --xrs shop.yaml"],
+      ["a comparison that is no gate", {}, ""],
+    ])(
+      "is inconclusive for an exported kind that it does not define, with %s",
+      async (_name, edits, flags) => {
+        write(
+          "shop.yaml",
+          xr("a/shop", { crossplane: SHOP.own }, { uid: undefined }),
+        );
+        write("queues.yaml", xrdOf({}, {}, "XQueue"));
+
+        expectReport(
+          await run(edits, `--xrd queues.yaml ${flags}`),
+          2,
+          /shop +could not be compared: --xrd does not define .* XBucket, .*: pass that XRD too/u,
+        );
+      },
+    );
+
+    it("only names such a kind if its XRs are from Git", async () => {
       expectReport(
         await gate(QUEUES, "--xrs queue.yaml --xrd apis/bucket"),
         0,

@@ -30,6 +30,11 @@ const keyed = (key) =>
     "x-kubernetes-list-type": "map",
     "x-kubernetes-list-map-keys": ["key"],
   });
+const byBoth = (protocol = TEXT) =>
+  list(object({ port: INTEGER, protocol }), {
+    "x-kubernetes-list-type": "map",
+    "x-kubernetes-list-map-keys": ["port", "protocol"],
+  });
 
 /** @param rules the keywords of the schema of `spec` itself */
 function xrdWith(rules, fields = { owner: TEXT, team: TEXT }) {
@@ -80,6 +85,30 @@ describe.skipIf(missingTool("go"))("the gate on an edited XRD", () => {
     ["a scalar", "a", list(TEXT), "spec.f: got string, want array"],
     ["an open object's field", { a: 1 }, object({ a: TEXT }, PRESERVE), "f.a"],
     ["an item without a key", [{ a: "a" }], keyed(TEXT), "spec.f[]: missing"],
+    [
+      "an item without one of two keys",
+      [{ port: 80 }],
+      byBoth(),
+      /key protocol\. .* a default/u,
+    ],
+    [
+      "such an item in another map list",
+      [{ key: "k", a: [{ port: 80 }] }],
+      { ...keyed(TEXT), items: object({ key: TEXT, a: byBoth() }) },
+      "key protocol",
+    ],
+    [
+      "an item without any key in an atomic list",
+      [[{}]],
+      list(byBoth()),
+      "key port, protocol",
+    ],
+    [
+      "a number despite an empty format",
+      1,
+      { ...TEXT, format: "" },
+      "want string",
+    ],
   ])("fails if it cannot read %s", async (_name, f, schema, text) => {
     writeExport({ ...SHOP, spec: { f } });
 
@@ -100,12 +129,128 @@ describe.skipIf(missingTool("go"))("the gate on an edited XRD", () => {
     ["an empty list", [], list(INTEGER)],
     ["an undeclared field", { b: 1 }, object({ a: TEXT }, PRESERVE)],
     ["a key with a default", [{ a: "a" }], keyed({ ...TEXT, default: "k" })],
+    ["an item with both keys", [{ port: 80, protocol: "TCP" }], byBoth()],
+    [
+      "a second key with a default",
+      [{ port: 80 }],
+      byBoth({ ...TEXT, default: "TCP" }),
+    ],
+    [
+      "a missing second key in an atomic list",
+      [[{ port: 80 }]],
+      list(byBoth()),
+    ],
     ["a value outside an enum", "a", { ...TEXT, enum: ["b"] }],
     ["an incomplete object", {}, object({ a: TEXT }, { required: ["a"] })],
   ])("passes %s, which keeps working", async (_name, f, schema) => {
     writeExport({ ...SHOP, spec: { f } });
 
     expectReport(await gate(xrdOf({ f: schema })), 0, /1 of 1 the same/u);
+  });
+
+  it.each([
+    ["a", { type: "", ...PRESERVE }],
+    ["a", { type: null, ...PRESERVE }],
+    ["a", { ...TEXT, enum: [], oneOf: [], maxLength: null, default: null }],
+    ["a", { ...TEXT, "x-kubernetes-validations": [] }],
+    [
+      [{ a: "a" }, { a: "b" }],
+      list(object({ a: TEXT }), { "x-kubernetes-list-map-keys": [] }),
+    ],
+  ])("accepts %j under the empty keywords of %j", async (f, schema) => {
+    writeExport({ ...SHOP, spec: { f } });
+    writePipeline("head.yaml", [
+      moduleStep("db", [{ compose: "db" }, { status: { f } }]),
+    ]);
+
+    const result = await gate(xrdOf({ f: schema }, { f: schema }));
+
+    expectReport(result, 0, "1 changed");
+    expect(result.stdout + result.stderr).not.toMatch(/invalid|unchecked|CEL/u);
+  });
+
+  it("applies an empty default", async () => {
+    const xrd = xrdOf({ days: INTEGER, f: { ...TEXT, default: "" } });
+
+    expectReport(await gate(xrd), 0, "sets spec.f");
+  });
+
+  it.each([
+    ["the referenceable version", { served: false }, {}, 1],
+    [
+      "a new referenceable version",
+      { referenceable: false },
+      { referenceable: true, served: false },
+      1,
+    ],
+    ["another version", { served: true }, { served: false }, 0],
+  ])("evaluates served: false on %s", async (_name, v1, v2, code) => {
+    const xrd = xrdOf({ days: INTEGER });
+    const [{ schema }] = xrd.spec.versions;
+    xrd.spec.versions = [
+      { name: "v1", referenceable: true, schema, ...v1 },
+      { name: "v2", schema, ...v2 },
+    ];
+
+    expectReport(
+      await gate(xrd),
+      code,
+      code === 0 ? "1 of 1" : /fails: .* set served: true/u,
+    );
+  });
+
+  it("reports that it does not evaluate CEL rules", async () => {
+    const rules = { "x-kubernetes-validations": [{ rule: "self > 0" }] };
+
+    const { code, stdout } = await gate(
+      xrdOf({ days: { ...INTEGER, ...rules } }),
+    );
+
+    expect(stdout).toMatch(
+      /note: the CEL rules .* XBucket were not evaluated/u,
+    );
+    expect(code).toBe(0);
+  });
+
+  describe("if a later file replaces the export", () => {
+    const FROM_GIT = { uid: undefined };
+    function gateWithCopy(xrd, spec, metadata, files = "--xrs copy.yaml") {
+      write("copy.yaml", xr("a/shop", spec, metadata));
+      return gate(xrd, `${GATE} ${files}`);
+    }
+
+    it.each([
+      ["an XR from Git", FROM_GIT, undefined],
+      ["two XRs from Git", FROM_GIT, "--xrs copy.yaml copy.yaml"],
+      ["an edited copy", {}, undefined],
+    ])("fails the stored type despite %s", async (_name, metadata, files) => {
+      expectReport(
+        await gateWithCopy(OTHER_TYPE, { days: "30" }, metadata, files),
+        1,
+        /a\/shop +fails: .*spec\.days: got number.* Add a new field/u,
+      );
+    });
+
+    it("passes a newer export of the repaired XR", async () => {
+      const metadata = { resourceVersion: "2" };
+
+      expectReport(
+        await gateWithCopy(OTHER_TYPE, { days: "30" }, metadata),
+        0,
+        "1 of 1",
+      );
+    });
+
+    it("passes a required field that the later XR has", async () => {
+      const result = await gateWithCopy(
+        REQUIRED,
+        { days: 30, owner: "ml" },
+        FROM_GIT,
+      );
+
+      expectReport(result, 0, "1 of 1 the same");
+      expect(result.stdout + result.stderr).not.toContain("spec.owner");
+    });
   });
 
   it("fails for the type of a status field", async () => {

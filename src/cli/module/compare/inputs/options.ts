@@ -95,7 +95,7 @@ export function addCompareOptions(command: Command): void {
     command.optionsGroup("On either kind of input:"),
     new Option(
       "--xrd <path>",
-      "YAML file or directory of XRDs, which default, prune and validate the XRs of their kinds; an XR from a cluster gets that only on the new side, except against a server; repeatable",
+      "YAML file or directory of XRDs, which default, prune and validate the XRs of their kinds; an XR from a cluster gets that only on the new side, except against a server, and is inconclusive if its XRD is missing; repeatable",
     ).argParser(append),
   ).addOption(crdsOption());
   for (const option of command.options)
@@ -171,7 +171,7 @@ function addExportOptions(command: Command): void {
   command
     .option(
       "--xrs <paths...>",
-      "YAML files or directories of XRs, from kubectl get -o yaml",
+      "YAML files or directories of XRs, from kubectl get -o yaml; a later file replaces an XR of the same name",
     )
     .option("--composition <file>", "YAML file or directory of Compositions")
     .option(

@@ -15,7 +15,11 @@ import {
   firstRequest,
   unmatchedDeclarations,
 } from "../../../pipeline/pipeline.js";
-import { selectorsOf, supplyingFlags } from "../../../pipeline/requirements.js";
+import {
+  requirementKind,
+  selectorsOf,
+  supplyingFlags,
+} from "../../../pipeline/requirements.js";
 import type { CompareContext } from "../context.js";
 import { heldNote } from "../inputs/xrs/unaffected.js";
 import { requirementText, withSelectors } from "../needs.js";
@@ -142,14 +146,20 @@ function completeSample(
     suppliedEarlier: run.requests.map((one) => suppliedPart(one.request)),
   };
   if (lack === null || pipelines.lacksInput) return sample;
-  if (compareContext.pool !== null) {
+  const unsupplied = unmet.filter(
+    (one) => !compareContext.isSupplied(requirementKind(one)),
+  );
+  if (unsupplied.length === 0) {
     note(lack);
     return sample;
   }
   return {
     ...sample,
     pipelines: { ...pipelines, lacksInput: true },
-    missing: [`${lack}: pass ${supplyingFlags(unmet)}`, ...pending.missing],
+    missing: [
+      `${lack}: pass ${supplyingFlags(unsupplied)}`,
+      ...pending.missing,
+    ],
   };
 }
 

@@ -6,7 +6,11 @@ import {
   credentialsWithoutSecret,
   needsSecretText,
 } from "../inputs/credentials.js";
-import { isUnpredictable, onlySetsContext } from "../known-functions.js";
+import {
+  isUnpredictable,
+  mayBeAutoReady,
+  onlySetsContext,
+} from "../known-functions.js";
 import { hasRoute, type Pipelines, type PipelineStep } from "../pipelines.js";
 import { failedReplay, type StepsRun } from "./steps.js";
 import { type Unmet, unmetText } from "./unmet.js";
@@ -33,10 +37,12 @@ export function knownObstacles(
   return obstacles;
 }
 
-export function whyNoRoute({ functionName, isSkipped }: PipelineStep): string {
-  return isSkipped
-    ? "--skip-function skips it"
-    : `it uses ${quoted(functionName)}: pass --target or --function-module`;
+export function whyNoRoute(step: PipelineStep): string {
+  if (step.isSkipped) return "--skip-function skips it";
+  const reason = `it uses ${quoted(step.functionName)}: pass --target or --function-module`;
+  return mayBeAutoReady(step)
+    ? `${reason}, or --functions if its package is function-auto-ready`
+    : reason;
 }
 
 /** Records a module that failed for lack of a network or a registry login. Returns whether one did. */

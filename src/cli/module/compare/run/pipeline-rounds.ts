@@ -15,7 +15,11 @@ import {
   type PipelineState,
   unmatchedDeclarations,
 } from "../../../pipeline/pipeline.js";
-import { selectorsOf } from "../../../pipeline/requirements.js";
+import {
+  type Requirement,
+  requirementKind,
+  selectorsOf,
+} from "../../../pipeline/requirements.js";
 import type { CompareContext } from "../context.js";
 import { requirementText, withSelectors } from "../needs.js";
 import {
@@ -244,6 +248,8 @@ function unmetOf(
   compareContext: CompareContext,
 ): Unmet {
   const pool = compareContext.pool && { ...compareContext.pool, absent };
+  const isSupplied = (one: Requirement) =>
+    compareContext.isSupplied(requirementKind(one));
   const all = steps.flatMap((step, at): Unmet[] => {
     const request = run.requests[at]?.request;
     const response = lastRequiring(run, step) ?? run.responses[at]?.response;
@@ -254,13 +260,11 @@ function unmetOf(
     );
     return [
       findUnmet(create(RunFunctionRequestSchema), response, request, pool),
-      pool === null
-        ? { unmet: declared, unmatched: [] }
-        : {
-            unmet: [],
-            unmatched: [],
-            assumedAbsent: declared.map(requirementText),
-          },
+      {
+        unmet: declared.filter((one) => !isSupplied(one)),
+        unmatched: [],
+        assumedAbsent: declared.filter(isSupplied).map(requirementText),
+      },
     ];
   });
   return {

@@ -2,7 +2,7 @@
 import { create } from "@bufbuild/protobuf";
 
 import { listed, quoted } from "../../../../common/errors.js";
-import { StateSchema } from "../../../../gen/run_function_pb.js";
+import { type State, StateSchema } from "../../../../gen/run_function_pb.js";
 import { sentResources } from "../../../crossplane/composed-resource.js";
 import { NAME_FIELDS } from "../../../crossplane/consequences.js";
 import { observedResources, planOf } from "../../../crossplane/plan.js";
@@ -15,11 +15,11 @@ import { isUnpredictable, mayCompose } from "../known-functions.js";
 import { setsField } from "../patch-and-transform.js";
 import { hasRoute, type Pipelines } from "../pipelines.js";
 import { type PipelineEnd, runLaterSteps } from "../run/pipeline-rounds.js";
-import type { Round } from "../run/rounds.js";
+import type { Round, SkippedStep } from "../run/rounds.js";
 import { SIDES } from "../sides.js";
 import { serverOf } from "../versions.js";
 import { effectOf } from "./effects.js";
-import { desiredStates, type Evaluation, stepsNotRun } from "./evaluation.js";
+import { desiredStates, type Evaluation } from "./evaluation.js";
 import {
   asContradiction,
   type Effect,
@@ -29,6 +29,9 @@ import {
   withDoubt,
   withNotes,
 } from "./finding.js";
+
+const SERVER_REMEDY =
+  "Give both versions the pod's variables (--env), arguments and files, or accept an intended loss with --allow-changes --allow-delete";
 
 /**
  * Checks the resources that neither side returns. In the cluster, some step must compose them.
@@ -71,54 +74,102 @@ export async function checkExistingResources(
   return noteOtherStep(withDeletions(checked, accepted, reconcile), assumed);
 }
 
-/** Checks the exported resources that both sides leave behind. */
-export function checkLeftBehind(
+/**
+ * Checks the exported resources that both sides leave behind. That includes a comparison with a
+ * server, because both of its sides may lack one of the pod's variables.
+ */
+export async function checkLeftBehind(
   finding: Finding,
   evaluation: Evaluation,
   isAccepted: (name: string) => boolean,
-): Finding {
+  compareContext: CompareContext,
+): Promise<Finding> {
   const { reconcile, sample } = evaluation;
-  if (!sample.isBaseline) return finding;
+  const { heldReason, isCreation, isPromoted, isSynced, pipelines } = sample;
+  if (pipelines === undefined || isCreation || !(isSynced || isPromoted))
+    return finding;
   const { effects = [] } = finding;
-  const observed = observedResources(reconcile);
-  const desired = desiredStates(evaluation).new;
   const planned = new Set(
     effects.filter(isDestructive).map(({ name }) => name),
   );
-  const abandoned = planOf(
-    observed,
-    sentResources(reconcile, desired, () => undefined),
-  )
-    .filter(
-      ({ action, name }) => action === "leave behind" && !planned.has(name),
-    )
-    .map((entry) => effectOf(entry, observed));
-  const problemOf = ({ detail, name }: Effect) =>
-    `both versions leave the existing resource ${quoted(name)} behind: ${detail}`;
-  const assumed = abandoned.filter((one) => isRenamedLater(one, evaluation));
+  const candidates = planFor(desiredStates(evaluation).new, reconcile).filter(
+    ({ action, name }) => action === "leave behind" && !planned.has(name),
+  );
+  if (candidates.length === 0) return finding;
+
+  const end = pipelines.lacksInput
+    ? { desired: undefined, failure: null, skipped: [] }
+    : await pipelineEnd(evaluation, pipelines, compareContext);
+  const restored = new Set(
+    planFor(end.failure === null ? end.desired : undefined, reconcile)
+      .filter(({ action }) => action === "update")
+      .map(({ name }) => name),
+  );
+  const abandoned = candidates.filter(({ name }) => !restored.has(name));
+  // A promoted XR has never run these steps, so its export shows nothing about them.
+  const notRun = isPromoted ? [] : end.skipped;
+  const assumed = abandoned.filter((one) => isRenamedLater(one, notRun));
   const lost = abandoned.filter((one) => !assumed.includes(one));
   const noted = withNotes(
     finding,
     assumed.map(
-      (one) => `unless a later step sets its name, ${problemOf(one)}`,
+      (one) => `unless a later step sets its name, ${leftBehindText(one)}`,
     ),
   );
+  if (heldReason !== undefined)
+    return withNotes(
+      noted,
+      lost.map((one) => heldNote(heldReason, leftBehindText(one))),
+    );
   const unaccepted = lost.find(({ name }) => !isAccepted(name));
-  return unaccepted === undefined
-    ? { ...noted, effects: [...effects, ...lost] }
-    : asContradiction(withDoubt(noted, problemOf(unaccepted)));
+  if (unaccepted === undefined)
+    return { ...noted, effects: [...effects, ...lost] };
+  const problem = [
+    leftBehindText(unaccepted),
+    ...(serverOf(compareContext.versions) ? [SERVER_REMEDY] : []),
+    ...laterStepRemedy(unaccepted, end.failure, notRun),
+  ].join(". ");
+  return asContradiction(withDoubt(noted, problem));
 }
 
-/** Whether a step that did not run can explain why the XR has kept the resource under the old side. */
+function planFor(desired: State | undefined, reconcile: Reconcile): Effect[] {
+  const observed = observedResources(reconcile);
+  const state = create(StateSchema, desired);
+  const sent = sentResources(reconcile, state, () => undefined);
+  return planOf(observed, sent).map((entry) => effectOf(entry, observed));
+}
+
+function leftBehindText({ detail, name }: Effect): string {
+  return `both versions leave the existing resource ${quoted(name)} behind: ${detail}`;
+}
+
+/** Whether a step that did not run patches the name, or the user accepts that it may, by skipping it. */
 function isRenamedLater(
   { consequence, name }: Effect,
-  evaluation: Evaluation,
+  notRun: readonly SkippedStep[],
 ): boolean {
   const field = consequence && NAME_FIELDS.get(consequence);
-  if (field === undefined || evaluation.sample.isPromoted) return false;
-  return (stepsNotRun(evaluation) ?? []).some(
-    (step) => isUnpredictable(step) || setsField(step, name, field),
+  if (field === undefined) return false;
+  return notRun.some(
+    ({ step }) =>
+      setsField(step, name, field) || (step.isSkipped && isUnpredictable(step)),
   );
+}
+
+/** Explains how to find out whether a later step restores the name, if one may. */
+function laterStepRemedy(
+  { consequence }: Effect,
+  failure: string | null,
+  notRun: readonly SkippedStep[],
+): string[] {
+  if (failure !== null) return [`The later steps fail here: ${failure}`];
+  const unknown = notRun.find(({ step }) => isUnpredictable(step));
+  if (!unknown || !consequence || !NAME_FIELDS.has(consequence)) return [];
+  const { reason, step } = unknown;
+  const text = `The later step ${quoted(step.name)} may restore the name, and was not run, because ${reason}`;
+  return hasRoute(step)
+    ? [text]
+    : [text, "If you know that it sets the name, pass --skip-function"];
 }
 
 function omittedResources(round: Round): string[] {

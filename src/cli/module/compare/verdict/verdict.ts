@@ -70,7 +70,7 @@ export async function decide(
     accepts,
     compareContext,
   );
-  finding = checkLeftBehind(finding, evaluation, accepts);
+  finding = await checkLeftBehind(finding, evaluation, accepts, compareContext);
   finding = checkXrdEdits(finding, sample);
 
   finding = acceptLosses(finding, allowDelete);

@@ -963,6 +963,7 @@ describe("a comparison before the switch", () => {
     expect(lines).toEqual(["XBucket/a/shop | the same", "1 of 1 the same"]);
     expect(stderr.trimEnd().split("\n")).toEqual(
       [
+        /both sides had only the given variables and files/u,
         /median time per call: old [\d.]+ ms over gRPC, new [\d.]+ ms in the sandbox$/u,
         /step shop: --replace also switches the CronOperation "nightly"/u,
         /step shop: the runtime would refuse the step, .* credential "signer"/u,

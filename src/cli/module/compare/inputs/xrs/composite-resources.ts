@@ -130,12 +130,15 @@ export async function compositionSamples(
   const otherComposition: string[] = [];
   const withoutStep: string[] = [];
   const names = new Set(all.map(({ xr }) => `${xr.kind}/${xr.name}`));
-  for (const { file, name, ...found } of selected(exported, options)) {
+  for (const { file, name, replaced, ...found } of selected(
+    exported,
+    options,
+  )) {
     const reason = missingXrOfClaim(found.xr, names, types);
     const ownFiles = { ...files, definition: definitionOf(found.xr) };
     const results: SampleResult[] =
       reason === null
-        ? await samplesOf(name, found, { ...shared, files: ownFiles })
+        ? await samplesOf(name, found, replaced, { ...shared, files: ownFiles })
         : [{ kind: "unusable", reason }];
     const { name: xrName, namespace } = found.xr;
     const exportedXr = {

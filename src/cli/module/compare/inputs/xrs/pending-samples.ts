@@ -14,6 +14,7 @@ import type { Step } from "../../../../pipeline/composition.js";
 import { inputsOf, type RenderInputs } from "../../../../pipeline/inputs.js";
 import type { ExportedXr } from "../../../../pipeline/read-xr.js";
 import type { RequestFiles } from "../../../../pipeline/request-files.js";
+import type { RequirementKind } from "../../../../pipeline/requirements.js";
 import type { CompareContext } from "../../context.js";
 import {
   earlierStepText,
@@ -179,21 +180,25 @@ function noteGaps(
 /** Describes the data that the earlier steps and the compared one lack. */
 function missingInput(
   { earlier, startsWithComparedStep, steps }: SplitPipelines,
-  { pool }: CompareContext,
+  { isSupplied }: CompareContext,
 ): string[] {
   const compared = startsWithComparedStep
     ? SIDES.flatMap((side) => steps[side].slice(0, 1))
     : [];
   const notRun = earlier.filter((one) => !hasRoute(one) && !one.isSkipped);
-  const unsupplied = [...earlier.filter(hasRoute), ...compared].filter(
-    (one) => pool === null && one.requiredResources.size > 0,
-  );
+  const running = [...earlier.filter(hasRoute), ...compared];
+  const unsupplied = (
+    kind: RequirementKind,
+    declares: (step: Step) => boolean,
+  ) =>
+    (isSupplied(kind) ? [] : running.filter(declares)).map(
+      ({ name }) =>
+        `the step ${quoted(name)} requires ${kind}, and got none: give them with --required-${kind}`,
+    );
   return [
     ...notRun.map(earlierStepText),
-    ...unsupplied.map(
-      (one) =>
-        `the step ${quoted(one.name)} requires resources, and got none: give them with --required-resources`,
-    ),
+    ...unsupplied("resources", (one) => one.requiredResources.size > 0),
+    ...unsupplied("schemas", (one) => one.requiredSchemas.size > 0),
   ];
 }
 

@@ -1,23 +1,51 @@
 /** Finds the XRs from a cluster that their XRD stops, whatever their pipelines return. */
 import { listed } from "../../../../../common/errors.js";
+import { createDiagnostics } from "../../../../common/diagnostics.js";
 import { groupBy } from "../../../../common/group-by.js";
 import { hasTrueCondition } from "../../../../crossplane/observed.js";
-import { storedXrErrors } from "../../../../crossplane/xr/definition.js";
+import {
+  applyDefinition,
+  storedXrErrors,
+} from "../../../../crossplane/xr/definition.js";
 import type { FoundXr } from "../../../../crossplane/xr/own-fields.js";
 import { idleState } from "../../../../crossplane/xr/stored-xr.js";
+import type { WriteError } from "../../../../crossplane/xr/write-errors.js";
+import type { KubernetesObject } from "../../../../files/objects/kubernetes-object.js";
 import type { Exemption, StoppedXr } from "../../samples.js";
-import { serverOf } from "../../versions.js";
-import type { SampleResult, Shared } from "./selection.js";
+import type { SampleResult } from "./selection.js";
 import { findHold } from "./unaffected.js";
 
-/** @param found with the defaults and pruning of its XRD */
+/**
+ * @param found with the defaults and pruning of its XRD
+ * @param replaced the export that `found` replaces
+ */
 export function checkStoredXr(
   found: FoundXr,
-  { compareContext, files: { definition } }: Shared,
+  replaced: KubernetesObject | undefined,
+  definition: KubernetesObject | null,
 ): SampleResult[] {
-  // A switch from a server changes no XRD.
-  if (definition === null || serverOf(compareContext.versions)) return [];
-  const errors = storedXrErrors(found.xr, definition);
+  if (definition === null) return [];
+  if (replaced !== undefined) {
+    const silent = createDiagnostics(() => undefined);
+    const xr = applyDefinition(
+      replaced,
+      definition,
+      found.xr.namespace,
+      silent,
+    );
+    // These errors also fail the server-side apply of the corrected XR. That apply repairs the others.
+    const errors = storedXrErrors(xr, definition).filter(
+      ({ isImmediate }) => isImmediate,
+    );
+    if (errors.length > 0) return stoppedBy(errors, { ...found, xr });
+  }
+  return stoppedBy(storedXrErrors(found.xr, definition), found);
+}
+
+function stoppedBy(
+  errors: readonly WriteError[],
+  found: FoundXr,
+): SampleResult[] {
   if (errors.length === 0) return [];
   const reason = errors.map(({ message }) => message).join("; ");
   const isImmediate = errors.some((one) => one.isImmediate);

@@ -3,7 +3,8 @@ import { listed } from "../../../../../common/errors.js";
 import { logXrOf } from "../../../../../function/index.js";
 import { compare } from "../../../../common/compare-strings.js";
 import type { Print } from "../../../../common/exit-code.js";
-import { identityOf } from "../../../../crossplane/kinds.js";
+import { identityOf, storedUid } from "../../../../crossplane/kinds.js";
+import { valueAt } from "../../../../crossplane/overrides.js";
 import { assignObjects } from "../../../../crossplane/ownership.js";
 import {
   boundXrName,
@@ -34,6 +35,8 @@ export interface NamedXr {
   readonly name: string;
   readonly xr: KubernetesObject;
   readonly file: string;
+  /** The XR as the cluster stores it, if `xr` is another copy that replaces that export. */
+  readonly replaced?: KubernetesObject | undefined;
 }
 
 /** Crossplane's own kinds are never XRs. An XR's group may also end in crossplane.io. */
@@ -55,9 +58,25 @@ export async function readXrs(
   for (const { file, xr } of xrs) {
     if (CROSSPLANE_API.test(xr.apiVersion)) continue;
     const name = logXrOf(xr.kind, xr.namespace, xr.name) ?? "";
-    found.set(`${xr.apiVersion} ${name}`, { file, name, xr });
+    const key = `${xr.apiVersion} ${name}`;
+    const replaced = replacedExport(found.get(key), xr);
+    found.set(key, { file, name, replaced, xr });
   }
   return [...found.values()].sort((a, b) => compare(a.name, b.name));
+}
+
+/** A newer export supersedes an earlier one. An XR from Git, or an edited copy of the export, does not. */
+function replacedExport(
+  earlier: NamedXr | undefined,
+  later: KubernetesObject,
+): KubernetesObject | undefined {
+  const stored = earlier?.replaced ?? earlier?.xr;
+  if (stored === undefined || storedUid(stored.object) === "") return undefined;
+  const versionOf = ({ object }: KubernetesObject) =>
+    valueAt(object, ["metadata", "resourceVersion"]);
+  const isNewer =
+    storedUid(later.object) !== "" && versionOf(later) !== versionOf(stored);
+  return isNewer ? undefined : stored;
 }
 
 /**

@@ -7,6 +7,7 @@ import {
 } from "../../../../crossplane/kinds.js";
 import { versionGap } from "../../../../crossplane/observed.js";
 import { candidateOf } from "../../../../crossplane/selection.js";
+import { isDeleting } from "../../../../crossplane/xr/deletion.js";
 import {
   type KubernetesObject,
   namesOf,
@@ -16,6 +17,7 @@ import {
   readPipeline,
   serves,
 } from "../../../../pipeline/composition.js";
+import { hasCelRules } from "../../../../pipeline/known-kinds.js";
 import {
   type ExportedXr,
   withDefinition,
@@ -38,23 +40,42 @@ import { checkStoredXr } from "./stopped.js";
 import { findHold, type Hold } from "./unaffected.js";
 import { untouchedSamples } from "./untouched.js";
 
-/** Returns one result for each compared step of the XR, or for its whole pipeline. */
+/**
+ * Returns one result for each compared step of the XR, or for its whole pipeline.
+ * @param replaced the export that `given` replaces
+ */
 export async function samplesOf(
   name: string,
   given: ExportedXr,
+  replaced: KubernetesObject | undefined,
   shared: Shared,
 ): Promise<SampleResult[]> {
   const { files, options, types } = shared;
   if (!types.some((type) => isSameKind({ ...type }, given.xr.object)))
     return [{ kind: "other-composition" }];
-  if (options.xrd !== undefined && files.definition === null)
+  const type = describeType(given.xr);
+  // A switch from a server changes no XRD.
+  const mayEditXrd = serverOf(shared.compareContext.versions) === undefined;
+  if (options.xrd !== undefined && files.definition === null) {
+    const { object } = replaced ?? given.xr;
+    if (mayEditXrd && storedUid(object) !== "" && !isDeleting(object))
+      return [
+        unusable(
+          `--xrd does not define ${type}, and deleting an XRD deletes all its XRs: pass that XRD too, or delete the XRs first`,
+        ),
+      ];
     shared.note(
-      `--xrd does not define ${describeType(given.xr)}, so those XRs got no defaults, pruning or validation`,
+      `--xrd does not define ${type}, so those XRs got no defaults, pruning or validation`,
+    );
+  }
+  if (mayEditXrd && hasCelRules(files.definition?.object["spec"]))
+    shared.note(
+      `the CEL rules in the XRD of ${type} were not evaluated: check that the existing XRs satisfy a new or changed rule`,
     );
   // The XRD can default or enforce the Composition, so apply the XRD before choosing one.
   const found = withDefinition(given, files);
   return [
-    ...checkStoredXr(found, shared),
+    ...(mayEditXrd ? checkStoredXr(found, replaced, files.definition) : []),
     ...(await compositionResults(name, given, found, shared)),
   ];
 }

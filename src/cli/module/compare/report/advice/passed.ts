@@ -11,6 +11,10 @@ import { isModule } from "../../versions.js";
 import { printAdvice, pushAdvice } from "./advice.js";
 import { medianTimes, warmUpAdvice } from "./speed.js";
 
+/** Only the names of existing resources are compared with the export, so a pass has this limit. */
+export const SERVER_SCOPE =
+  "both sides had only the given variables and files: if the pod has others, or other arguments, compare again with those";
+
 interface Passed {
   /** The argument `<new>`. */
   readonly file: string;
