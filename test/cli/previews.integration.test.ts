@@ -178,12 +178,12 @@ describe.each(COMMANDS)("%s", (command) => {
 
     it.each(["namespaced", "claimed"] as const)(
       "refuses a resource selector for a %s XR",
-      (xr) => expectRefusal(hook("reader", xr), "permit requireResource"),
+      (xr) => expectRefusal(hook("reader", xr), "names requireResource"),
     );
 
     it.each(["claimed", "nested"] as const)(
       "refuses a composed resource for a %s XR",
-      (xr) => expectRefusal(hook("composer", xr), "permit composeResource"),
+      (xr) => expectRefusal(hook("composer", xr), "names composeResource"),
     );
 
     it.each(["namespaced", "cluster-scoped"] as const)(

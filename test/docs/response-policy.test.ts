@@ -355,7 +355,10 @@ describe("the documented policies", () => {
       ["ConfigMap", "Secret"],
     ]);
     const [withoutPermit] = forbidsTeam.split("permit");
-    expect(await refusedKinds(withoutPermit)).toEqual([]);
+    const use = add(object("v1", "ConfigMap"), namespacedXr);
+    expect(await refusalOf({ composition: withoutPermit, ...use })).toContain(
+      "does not restrict what a module composes",
+    );
   });
 
   it("the example operator policy grants only what its comments list", async () => {

@@ -106,7 +106,8 @@ describe("egress/failure", () => {
   });
 
   it("logs a warning, but adds no result, when the module ignores the HTTP failure", async () => {
-    const module = await coreModule([{ url: servers.denied }], EMPTY);
+    const request = { url: `${servers.http}/hang`, timeoutMs: 1 };
+    const module = await coreModule([request], EMPTY);
 
     expect(await report(module, 1)).toMatchObject({
       results: [],
@@ -114,7 +115,7 @@ describe("egress/failure", () => {
         {
           level: "warn",
           message: expect.stringMatching(
-            /returned a response, although .*sandbox.egress: /u,
+            /returned a response, although .*HTTP/u,
           ),
         },
       ],

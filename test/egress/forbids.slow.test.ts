@@ -189,9 +189,9 @@ const pathRows: PathRow[] = [
     allowed: ["/v1/a/keystone"],
   },
   {
-    condition: 'when { context.path == "/Users/a%40b" }',
-    denied: ["/users/a@b", "/Users/a%40b/c"],
-    allowed: ["/users/a"],
+    condition: 'when { context.path == "/Teams/a%40b" }',
+    denied: ["/teams/a@b", "/Teams/a%40b/c"],
+    allowed: ["/teams/a"],
   },
   ...[
     'unless { context.path == "/v1" }',
