@@ -5,16 +5,21 @@
 
 import ast
 import re
+import sys
 from collections.abc import Iterator
 from pathlib import Path
 
 from . import server_redaction
 from .errors import BuildError
-from .files import read_text
+from .files import is_readable_file, read_text
 from .server_code import ServerCode, Statements, defined_names, parse, words
 from .server_setup import SERVER_WORK, project_names, starts_work
 
 _ENTRY = Path("module.py")
+_USES_FLAGS = (
+    "the gRPC server passes its flags to the function, and the module uses their "
+    "defaults. If your Deployment sets one, pass that value in module.py."
+)
 # Names of parameters and functions that do not change a response.
 _DIAGNOSTICS = re.compile(
     r"(?:^|_)(?:log|logger|logging|log_?(?:level|format)|debug|verbose|tracer)$"
@@ -25,6 +30,11 @@ _DIAGNOSTICS = re.compile(
 _PROCESS_SETUP = re.compile(
     r"atexit|faulthandler|grpc|logs|signal|stderr|stdout|structlog|uvloop|warnings"
     r"|addHandler|setFormatter|setLevel"
+)
+_DEFINES_FLAG = re.compile(r"[\w.]*\b(?:add_argument|option)\((?:'-\w', )?'--([\w-]+)")
+# With another option, such as `envvar` or `required`, a flag may not have its default.
+_PLAIN_OPTIONS = frozenset(
+    "action choices default help is_flag metavar show_default type".split()
 )
 _SETS_VARIABLE = re.compile(r"(?:os\.)?environ(?:\[|\.setdefault\()('\w+')")
 _FUNCTIONS = (ast.AsyncFunctionDef, ast.FunctionDef)
@@ -40,11 +50,15 @@ def refuse(code: ServerCode, entry: Path) -> None:
         for location in server_redaction.lost(code, server, module)
     ]
     if entry != _ENTRY:
+        arguments = list(_lost_arguments(code, server, _flag_defaults(code)))
+        for location in _lost_arguments(code, server, flags={}):
+            if location not in arguments:
+                print(f"warning: {location}: {_USES_FLAGS}", file=sys.stderr)
         losses += [
             f"{location}: the gRPC server creates the function with other settings "
             "than the module. Pass constant arguments in module.py, and read "
             "variables in RunFunction."
-            for location in _lost_arguments(code, server)
+            for location in arguments
         ]
         losses += [
             f"{location}: the gRPC server prepares the function here, but the module "
@@ -64,14 +78,16 @@ def refuse(code: ServerCode, entry: Path) -> None:
     raise BuildError("\n".join(lines))
 
 
-def _lost_arguments(code: ServerCode, server: Statements) -> Iterator[str]:
+def _lost_arguments(
+    code: ServerCode, server: Statements, flags: dict[str, str]
+) -> Iterator[str]:
     """Yields the location of each call that differs from `Runner()`."""
     for (file, _), statement in sorted(server.items()):
         classes = _runner_classes(code, file)
         for node in ast.walk(statement):
             match node:
                 case ast.Call(func=callee) if _last_name(callee) in classes:
-                    is_lost = _passes_settings(node, classes[_last_name(callee)])
+                    is_lost = _passes_settings(node, classes[_last_name(callee)], flags)
                 case ast.Call(func=ast.Attribute(value=owner)):
                     # A class method, such as `from_env`.
                     is_lost = _last_name(owner) in classes
@@ -93,7 +109,7 @@ def _runner_classes(code: ServerCode, file: Path) -> dict[str, ast.stmt]:
     }
 
 
-def _passes_settings(call: ast.Call, runner: ast.stmt) -> bool:
+def _passes_settings(call: ast.Call, runner: ast.stmt, flags: dict[str, str]) -> bool:
     """Whether an argument is required, or is neither its default nor for logging."""
     positional, defaults = _parameters(runner)
     passed = [
@@ -105,11 +121,34 @@ def _passes_settings(call: ast.Call, runner: ast.stmt) -> bool:
         default = defaults.get(name)
         if name in defaults and default is None:
             return True
-        is_literal = isinstance(value, ast.Constant)
-        is_default = is_literal and default and ast.dump(default) == ast.dump(value)
+        literal = flags.get(_last_name(value), ast.unparse(value))
+        is_default = (
+            isinstance(default, ast.Constant) and ast.unparse(default) == literal
+        )
         if not is_default and not _DIAGNOSTICS.search(name):
             return True
     return False
+
+
+def _flag_defaults(code: ServerCode) -> dict[str, str]:
+    """Returns the default of each argparse or click flag that no Dockerfile sets."""
+    dockerfile = Path("Dockerfile")
+    image = read_text(dockerfile) if is_readable_file(dockerfile) else ""
+    defaults: dict[str, str] = {}
+    for file in code.main_files():
+        for node in ast.walk(parse(code.sources[file])):
+            if not isinstance(node, ast.Call):
+                continue
+            flag = _DEFINES_FLAG.match(ast.unparse(node))
+            options = {each.arg: ast.unparse(each.value) for each in node.keywords}
+            if not flag or f"--{flag[1]}" in image or options.keys() - _PLAIN_OPTIONS:
+                continue
+            is_boolean = "is_flag" in options or "action" in options
+            default = "False" if is_boolean else "None"
+            if options.get("action") == "'store_false'":
+                default = "True"
+            defaults[flag[1].replace("-", "_")] = options.get("default", default)
+    return defaults
 
 
 def _parameters(runner: ast.stmt) -> tuple[list[str], dict[str, ast.expr | None]]:

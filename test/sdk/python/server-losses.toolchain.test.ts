@@ -138,6 +138,21 @@ describe.skipIf(missingTool("python3"))(
       expect(await failure(statement)).toBe("");
     });
 
+    it.each([
+      ["action='store_true'", "", /^warning: .* defaults.*\n$/u],
+      ["is_flag=True", "", /^warning: .* defaults.*\n$/u],
+      ["is_flag=True", 'CMD ["--backups"]', /save it as/u],
+      ["is_flag=True, envvar='BACKUPS'", "", /save it as/u],
+      ["default=True", "", /save it as/u],
+    ])(
+      "for a flag with %s and the Dockerfile `%s`, prints %s",
+      async (options, Dockerfile, want) => {
+        const statement = `option("--backups", ${options}); fn.Runner(backups=args.backups)`;
+
+        expect(await failure(statement, { Dockerfile })).toMatch(want);
+      },
+    );
+
     it("accepts redaction that the function's imports set up, and a development server", async () => {
       const files = {
         "function/__init__.py": "from function import logs\nlogs.setup()",

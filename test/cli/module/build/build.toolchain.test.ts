@@ -57,8 +57,8 @@ describe("module build: TypeScript", () => {
 
   it("fails if it would drop the server's setup, and builds with the printed file", async () => {
     const { run, write } = await minimal({
-      "src/function.ts": `export class Fn {
-        RunFunction(_, logger) { logger.info({ token: "hunter2" }, "logged in"); return {}; }\n}`,
+      "src/function.ts": `import { to } from "@crossplane-org/function-sdk-typescript";\nexport class Fn {
+        RunFunction(request, logger) { logger.info({ token: "hunter2" }, "logged in"); return to(request); }\n}`,
       "src/main.ts": `import { Fn } from "./function.ts";
         serve(new Fn({ backups: true }), { logger: pino({ redact: ["token"] }) });`,
     });
