@@ -26,33 +26,48 @@ var podVariables = []string{
 
 var syscallAddition = `package syscall
 
+import "runtime"
+
 // This precedes every init function. Go uses the first entry for a name, so the step's variables take precedence.
 var _ = func() bool {
 	envs = append(envs, ` + fmt.Sprintf("%#v", podVariables) + `...)
 	return true
 }()
 
+type wasmfnEvent struct {
+	event, subject string
+	callers        []uintptr
+}
+
 var (
 	wasmfnObserver func(event, subject string)
 	// The events of packages that are initialized before the adapter.
-	wasmfnBacklog [][2]string
+	wasmfnBacklog []wasmfnEvent
+	// The stack of the past event that the observer is handling. Only a path has one.
+	WasmfnReplayedCallers []uintptr
 )
 
 // WasmfnObserve passes all past and future events to observer.
 func WasmfnObserve(observer func(event, subject string)) {
 	wasmfnObserver = observer
 	for _, entry := range wasmfnBacklog {
-		observer(entry[0], entry[1])
+		WasmfnReplayedCallers = entry.callers
+		observer(entry.event, entry.subject)
 	}
-	wasmfnBacklog = nil
+	wasmfnBacklog, WasmfnReplayedCallers = nil, nil
 }
 
 func WasmfnReport(event, subject string) {
-	if wasmfnObserver == nil {
-		wasmfnBacklog = append(wasmfnBacklog, [2]string{event, subject})
+	if wasmfnObserver != nil {
+		wasmfnObserver(event, subject)
 		return
 	}
-	wasmfnObserver(event, subject)
+	var callers []uintptr
+	if event == "path" {
+		callers = make([]uintptr, 32)
+		callers = callers[:runtime.Callers(1, callers)]
+	}
+	wasmfnBacklog = append(wasmfnBacklog, wasmfnEvent{event, subject, callers})
 }
 
 func wasmfnReportPath(event, path string) {

@@ -26,7 +26,7 @@ type podAPI struct {
 	explanation string
 }
 
-// podAPIs get a note, because libraries probe with them, so that they cannot be denials. A Kubernetes client is an error.
+// podAPIs get a note, because the build cannot tell whether a call reaches them. A Kubernetes client is an error.
 var podAPIs = []podAPI{
 	{"kubernetes", anyOf(
 		`k8s\.io/client-go/rest\.(InClusterConfig|HTTPClientFor|\w*RESTClientFor\w*)`,

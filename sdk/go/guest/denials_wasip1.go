@@ -74,21 +74,46 @@ func sendReserved(line string) {
 
 // callerPosition returns the innermost caller outside the standard library and the adapter, or "".
 func callerPosition() string {
-	var callers [32]uintptr
-	frames := runtime.CallersFrames(callers[:runtime.Callers(1, callers[:])])
-	own, hasMore := frames.Next()
-	adapter := path.Dir(own.File)
-	project := path.Dir(adapter)
-	for hasMore {
-		var frame runtime.Frame
-		frame, hasMore = frames.Next()
-		isProgram := strings.HasPrefix(frame.File, project+"/") || strings.Contains(frame.File, "@")
-		isAdapter := path.Dir(frame.File) == adapter || strings.HasSuffix(frame.File, "z_wasmfn.go")
-		if isProgram && !isAdapter {
+	for _, frame := range callerFrames() {
+		if isProgram(frame) {
 			return fmt.Sprintf("%s:%d", frame.File, frame.Line)
 		}
 	}
 	return ""
+}
+
+// callerFrames returns the stack of the current event, innermost first, without the adapter's frames.
+func callerFrames() []runtime.Frame {
+	callers := replayedCallers()
+	if callers == nil {
+		callers = make([]uintptr, 32)
+		callers = callers[:runtime.Callers(1, callers)]
+	}
+	var found []runtime.Frame
+	adapter := adapterDirectory()
+	for frames, hasMore := runtime.CallersFrames(callers), true; hasMore; {
+		var frame runtime.Frame
+		frame, hasMore = frames.Next()
+		if path.Dir(frame.File) != adapter && !strings.HasSuffix(frame.File, "z_wasmfn.go") {
+			found = append(found, frame)
+		}
+	}
+	return found
+}
+
+// replayedCallers returns the stack of an event that preceded the adapter's initialization, and otherwise nil.
+var replayedCallers = func() []uintptr { return nil }
+
+func adapterDirectory() string {
+	_, file, _, _ := runtime.Caller(0)
+	return path.Dir(file)
+}
+
+// isProgram reports whether a frame is outside the standard library, whose paths do not begin with a domain.
+func isProgram(frame runtime.Frame) bool {
+	root, _, _ := strings.Cut(frame.File, "/")
+	project := path.Dir(adapterDirectory())
+	return strings.Contains(root, ".") || strings.Contains(frame.File, "@") || strings.HasPrefix(frame.File, project+"/")
 }
 
 // isInMainModule relies on -trimpath, which puts a version into the path of each dependency.

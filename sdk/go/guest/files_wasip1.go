@@ -3,6 +3,7 @@ package wasmfn
 import (
 	"os"
 	"path"
+	"runtime"
 	"slices"
 	"strings"
 )
@@ -16,14 +17,26 @@ var (
 		"CURL_CA_BUNDLE", "GOPATH", "GOROOT", "NODE_EXTRA_CA_CERTS", "PATH", "PWD", "REQUESTS_CA_BUNDLE", "SSL_CERT_DIR",
 		"SSL_CERT_FILE", "TLS_SERVER_CERTS_DIR", "TMPDIR", "ZONEINFO",
 	}
+	// These packages open the path that their caller gives them, or only pass on a call. Others, such as time and mime,
+	// probe for files of their own.
+	filePackages = []string{
+		"archive/zip", "crypto/tls", "html/template", "io/fs", "io/ioutil", "net/http", "os", "path/filepath", "reflect",
+		"runtime", "syscall", "text/template",
+	}
+	// These functions do not read the path. checkWrite checks a new directory.
+	nonReadingFunctions = []string{"os.MkdirAll", "os.Remove", "os.RemoveAll"}
 )
 
-// checkPath denies access to a file that the pod evidently has. Any other file is only missing, because libraries probe
-// for optional files.
+// checkPath denies access to a file that the pod evidently has, or that the function's own code names. Any other file
+// is only missing, because libraries probe for optional files.
 func checkPath(file string) {
 	switch {
-	case file == "/" || isWithin(file, "/tmp"):
+	case isWithin(file, "/tmp"):
 		usedTmp = true
+	case file == "/":
+		// This is the working directory, which contains only /tmp.
+		usedTmp = true
+		checkOwnAccess(file)
 	case isWithin(file, serviceAccountMounts...):
 		deny("kubernetes", "the function reads the pod's service account, but "+noCluster)
 	case isWithin(file, devices...):
@@ -33,7 +46,24 @@ func checkPath(file string) {
 			deny("files", name+" names a path, but a module has no files: use go:embed, or a step credential (see docs/migration-recipes.md)")
 		} else if isWithin(file, secretMounts...) {
 			deny("files", "a module has no mounted secrets or identity tokens: use a step credential (see docs/migration-recipes.md)")
+		} else {
+			checkOwnAccess(file)
 		}
+	}
+}
+
+// checkOwnAccess denies the access if the main module called a file API itself. It exempts the home directory, which is
+// normally empty in a pod, and the server's certificates, which a module does not need.
+func checkOwnAccess(file string) {
+	frames := callerFrames()
+	caller := slices.IndexFunc(frames, func(frame runtime.Frame) bool {
+		return !slices.Contains(filePackages, path.Dir(frame.File)) || slices.Contains(nonReadingFunctions, frame.Function)
+	})
+	if caller < 0 || !isProgram(frames[caller]) || !isInMainModule(frames[caller].File) {
+		return
+	}
+	if !isWithin(file, os.Getenv("HOME"), os.Getenv("TLS_SERVER_CERTS_DIR")) {
+		deny("files", "a module has none of the pod's files: use go:embed, or the step's config or env")
 	}
 }
 

@@ -13,6 +13,7 @@ import (
 
 func init() {
 	http.WasmfnRoundTrip = roundTripWith
+	replayedCallers = func() []uintptr { return syscall.WasmfnReplayedCallers }
 	syscall.WasmfnObserve(observe)
 	// The hooks record what startup reads, which makes this safe.
 	snapshotWithGrants = true

@@ -27,6 +27,9 @@ func run(request string) any {
 	if attempt := cases[name]; attempt != nil {
 		return attempt(argument)
 	}
+	if attempt := fileAPIs[name]; attempt != nil {
+		return attempt(argument)
+	}
 	return "unknown"
 }
 

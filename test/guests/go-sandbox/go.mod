@@ -1,3 +1,7 @@
 module example.com/fn
 
 go 1.24
+
+require example.com/library v0.0.0
+
+replace example.com/library => ./library

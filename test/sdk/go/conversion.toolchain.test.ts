@@ -94,6 +94,23 @@ describe.skipIf(missingTool("go"))("a converted Go function", () => {
     }
   });
 
+  it("fails a call that continues without a file, unless the manifest has that fallback", async () => {
+    const config = ["--config", "{optional: /etc/function/region}"];
+    const manifest = join(dir, "fallback.yaml");
+    writeFileSync(manifest, "abi: 1\nfallbacks: [files]\n");
+
+    expect(await call(...config)).toMatchObject({
+      code: 1,
+      stderr: expect.stringMatching(
+        /none of the pod's files.*internal\/fn\/fn\.go:\d+.*add files to fallbacks/u,
+      ),
+    });
+    expect(await call(...config, `--manifest=${manifest}`)).toMatchObject({
+      code: 0,
+      stdout: expect.stringContaining("default-region"),
+    });
+  });
+
   it("reports the cause when main exits before Serve", async () => {
     const [manifest, policy] = [join(dir, "tmp.yaml"), join(dir, "tmp.cedar")];
     writeFileSync(

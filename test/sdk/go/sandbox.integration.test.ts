@@ -121,7 +121,6 @@ describe.skipIf(missingTool("go"))("a Go module", () => {
 
   it.each([
     ["probe", "<nil>"],
-    ["exists settings.txt", "false"],
     ["listen localhost:6060", "<nil>"],
     ["temp", "<nil>"],
     ["mkdir /tmp/a/b", "<nil>"],
@@ -177,6 +176,84 @@ describe.skipIf(missingTool("go"))("a Go module", () => {
     expect(await call("zone", {}, { secrets: { TZ } })).toMatchObject({
       result,
       denied: "",
+    });
+  });
+
+  describe("with a file that only the pod may have", () => {
+    const OWN_READ =
+      /^files: .*none of the pod's files.*\(at example\.com\/fn\/\S+\.go:\d+\)$/u;
+
+    it.each([
+      "read",
+      "exists",
+      "os.Open",
+      "os.Lstat",
+      "os.ReadDir",
+      "os.OpenRoot",
+      "fs.ReadFile",
+      "fs.WalkDir",
+      "ioutil",
+      "Glob",
+      "WalkDir",
+      "text/template",
+      "html/template",
+      "FuncMap",
+      "zip",
+      "keypair",
+      "http.Dir",
+      "syscall",
+      "package",
+      "goroutine",
+    ])("denies the function's own access with `%s`", async (api) => {
+      for (const path of ["/etc/hunter2", "hunter2", ".", "/tmp/../etc"])
+        for (const privateTmp of [false, true]) {
+          const { denied } = await call(`${api} ${path}`, {}, { privateTmp });
+
+          expect(denied, path).toMatch(OWN_READ);
+          expect(denied).not.toContain("hunter2");
+        }
+    });
+
+    it.each([
+      { STARTUP: "early read" },
+      { STARTUP: "read /etc/function/region" },
+      { MAIN: "read /etc/function/region" },
+    ])("denies every call after %j", async (env) => {
+      expect(await callTwice("kept", env)).toMatchObject({
+        denied: expect.stringMatching(OWN_READ),
+        usedSnapshot: true,
+      });
+    });
+
+    it.each([
+      ["library /etc/function/region", {}],
+      ["library settings.txt", {}],
+      ["embedded wasmfn.yaml", {}],
+      ["embedded missing.yaml", {}],
+      ["location Nowhere/Unknown", {}],
+      ["mime .yaml", {}],
+      ["remove /run/function.sock", {}],
+      ["LookPath /usr/bin/helm", {}],
+      ["read /tmp/cache.json", {}],
+      ["WalkDir /tmp", {}],
+      ["read /home/nonroot/.config/a", {}],
+      ["read /app/.config/a", { HOME: "/app" }],
+      ["keypair /tls/server/tls.crt", {}],
+      ["exists /certs", { TLS_SERVER_CERTS_DIR: "/certs/" }],
+    ])("does not deny `%s` with %j", async (request, env) => {
+      for (const privateTmp of [false, true]) {
+        const { result, denied } = await call(request, env, { privateTmp });
+
+        expect(result).not.toBe("unknown");
+        expect(denied).toBe("");
+      }
+    });
+
+    it.each([
+      ["read /home/nonroot2/a", {}],
+      ["read /etc/a", { HOME: "/", TLS_SERVER_CERTS_DIR: "" }],
+    ])("denies `%s` with %j", async (request, env) => {
+      expect((await call(request, env)).denied).toMatch(OWN_READ);
     });
   });
 

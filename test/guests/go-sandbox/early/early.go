@@ -19,4 +19,13 @@ func init() {
 	if os.Getenv("STARTUP") == "early write" {
 		_ = os.Mkdir("/cache", 0o700)
 	}
+	if os.Getenv("STARTUP") == "early read" {
+		_ = Read("/etc/function/region")
+	}
+}
+
+// Read returns the error of reading a file. Unlike a library, this package is in the main module.
+func Read(path string) error {
+	_, err := os.ReadFile(path)
+	return err
 }

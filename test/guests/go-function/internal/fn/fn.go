@@ -40,6 +40,11 @@ func (f *Function) RunFunction(_ context.Context, req *fnv1.RunFunctionRequest) 
 		response.Fatal(rsp, err)
 		return rsp, nil
 	}
+	if file := req.GetInput().GetFields()["optional"].GetStringValue(); file != "" {
+		if text, err := os.ReadFile(file); err == nil {
+			f.settings["region"] = string(text)
+		}
+	}
 	response.Normalf(rsp, "%s %s feature=%t", f.settings["region"], f.settings["registered"], FeatureGate)
 	return rsp, nil
 }
