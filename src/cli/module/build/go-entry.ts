@@ -5,6 +5,8 @@ import { NoFunctionError } from "../init/conversion.js";
 import {
   IGNORE_CONSTRAINT,
   instantiation,
+  lostRedaction,
+  MAIN_NOT_RUN,
   MODULE_FILE,
 } from "../init/go-entry.js";
 import {
@@ -16,7 +18,6 @@ import {
   startsOwnServer,
 } from "../init/go-main.js";
 import { shownPath } from "../shared/project-files.js";
-import { withEntrySource } from "./plan.js";
 
 const ADAPTER_IMPORT = /\/wasmfn"/u;
 
@@ -34,6 +35,8 @@ export interface GoEntry {
   /** `guessed`: the program's own code never mentions the SDK, so it may be an unrelated tool. */
   readonly origin: "guessed" | "inferred" | "project";
   readonly notes: readonly string[];
+  /** Why the build must fail. The notes have the details and the remedy. */
+  readonly failure?: string;
 }
 
 /**
@@ -70,10 +73,17 @@ export function findGoEntry(project: GoProject, folder: string): GoEntry {
   if (mainPackage === null) throw noGoFunction(join(root, folder));
 
   const moduleGo = posix.join(mainPackage, MODULE_FILE);
+  const file = shownPath(join(root, moduleGo));
   if (configured.includes(mainPackage)) {
     const text = sources.get(moduleGo) ?? "";
     const source = text.replace(IGNORE_CONSTRAINT, "//go:build wasip1");
-    return { path: moduleGo, source, origin: "project", notes: [] };
+    const entry = { path: moduleGo, source, origin: "project" } as const;
+    const lost = text.includes("wasmfn.Run(")
+      ? lostRedaction(sources, mainPackage)
+      : [];
+    if (lost.length === 0) return { ...entry, notes: [] };
+    const failure = `${file} does not run main, and does not ${lost.join(", or ")}: create the same logger there, or the module may log secrets`;
+    return { ...entry, notes: [failure], failure };
   }
 
   // The project may have an unrelated module.go.
@@ -87,15 +97,19 @@ export function findGoEntry(project: GoProject, folder: string): GoEntry {
       notes: [],
     };
   }
-  const { value, reminders, notes } = instantiation(sources, root, mainPackage);
+  const { value, dropped, reminders } = instantiation(
+    sources,
+    root,
+    mainPackage,
+  );
   const source = initSource(goModule, `${reminders}\twasmfn.Run(${value})\n`);
-  const saved = `//go:build ignore\n\n${source}`;
-  return {
-    path,
-    source,
-    origin: "inferred",
-    notes: withEntrySource(notes, join(root, moduleGo), saved),
-  };
+  const entry = { path, source, origin: "inferred" } as const;
+  if (dropped.length === 0)
+    return { ...entry, notes: [`note: ${MAIN_NOT_RUN}`] };
+  const failure = `${MAIN_NOT_RUN}, and would lack its setup`;
+  const rename = sources.has(moduleGo) ? `rename ${file}, ` : "";
+  const remedy = `make main call Serve, or ${rename}complete each TODO and save this as ${file}:\n\n//go:build ignore\n\n${source}`;
+  return { ...entry, notes: [`${failure}: ${remedy}`], failure };
 }
 
 /** A file of the main package that sets the warm-up request. */

@@ -24,6 +24,7 @@ import {
   warmUpSource,
 } from "./go-entry.js";
 import type { BuildPlan } from "./plan.js";
+import { BuilderFailure } from "./run-builder.js";
 import { warningText } from "../../common/diagnostics.js";
 
 /** The runtime's limit. */
@@ -69,6 +70,8 @@ export async function planGo(folder: string): Promise<BuildPlan> {
       ),
     ],
     async run(job) {
+      if (entry.failure !== undefined)
+        throw new BuilderFailure(entry.failure, 1);
       try {
         await runGoBuilder(job, project, mainPackage, added);
       } catch (thrown) {

@@ -8,8 +8,9 @@ import { exists } from "../shared/project-files.js";
 import { BUILD_ADVICE } from "./conversion.js";
 import {
   bodyAt,
+  type GoSources,
   missingFields,
-  type SetField,
+  type Position,
   withoutLiterals,
 } from "./go-fields.js";
 import {
@@ -19,6 +20,11 @@ import {
   GO_SDK,
   type GoModule,
 } from "./go-main.js";
+import {
+  droppedRedaction,
+  droppedSetup,
+  withoutRequestCode,
+} from "./go-server-setup.js";
 import type { NewFile } from "./template.js";
 import { warningText } from "../../common/diagnostics.js";
 
@@ -26,6 +32,9 @@ export const MODULE_FILE = "module.go";
 export const WARM_UP_FILE = "warmup.json";
 /** Hides module.go from Go's tools, in a project that lacks the package that it imports. */
 export const IGNORE_CONSTRAINT = /^\/\/go:build[ \t]+ignore[ \t]*$/mu;
+export const MAIN_NOT_RUN =
+  "found no call of the SDK's Serve in this program, so the module does not run main";
+const ADAPTER_USE = /\bwasmfn\./u;
 
 /** The module's entry point, and warnings about it. */
 export interface Entry {
@@ -61,11 +70,15 @@ export async function entryPoint(
   if (serving.length > 0)
     return await entryForMain(modulePath, sources, folder, mainPackage);
 
-  const { value, reminders, notes } = instantiation(
+  const { value, reminders, dropped } = instantiation(
     sources,
     folder,
     mainPackage,
   );
+  const notes = [
+    ...(sources.has(path) ? [] : [MAIN_NOT_RUN]),
+    ...dropped.map((each) => `${MODULE_FILE} does not ${each}`),
+  ].map((text) => warningText(text));
   const file = moduleFile(
     path,
     modulePath,
@@ -127,37 +140,60 @@ async function findConflict(
 /**
  * For a project that does not use `Serve`, the entry point instantiates the function's
  * type.
- * @returns the expression, comment lines for the fields that it lacks, and warnings
+ * @returns the expression, the steps of `main` that it lacks, and a comment line for each
  * @throws FileError file-invalid
  */
 export function instantiation(
   sources: ReadonlyMap<string, string>,
   folder: string,
   mainPackage: string,
-): { value: string; reminders: string; notes: string[] } {
-  const moduleGo = posix.join(mainPackage, MODULE_FILE);
-  const own = [...sources].filter(
-    ([file]) => posix.dirname(file) === mainPackage && file !== moduleGo,
-  );
+): { value: string; dropped: string[]; reminders: string } {
+  const own = mainSources(sources, mainPackage);
   const { type, fields } = functionIn(own, folder);
   const hasLog = /^\s*log\s+logging\.Logger\b/mu.test(fields);
   const value = `&${type}{${hasLog ? "log: wasmfn.Logger()" : ""}}`;
-  const existing = sources.get(moduleGo) ?? value;
-  const missing = missingFields(type, fields, existing, own).map(describe);
-  const reminders = missing.map((field) => `\t// TODO: set ${field}.\n`);
-  const notes = missing.map((field) =>
-    warningText(
-      `${MODULE_FILE} does not set ${field}; it does not run main, so set it there`,
+  const saved = sources.get(posix.join(mainPackage, MODULE_FILE)) ?? "";
+  const isSaved = ADAPTER_USE.test(saved);
+  const dropped = [
+    ...missingFields(
+      type,
+      fields,
+      isSaved ? saved : value,
+      withoutRequestCode(own),
+    ).map(
+      (field) => `set the field ${field.name}, which ${positionOf(field)} sets`,
     ),
+    ...(isSaved ? [] : droppedSetup(own, type)).map(
+      (setup) => `repeat the setup with ${setup.name} at ${positionOf(setup)}`,
+    ),
+    ...lostRedaction(sources, mainPackage),
+  ];
+  const reminders = dropped.map((each) => `\t// TODO: ${each}.\n`).join("");
+  return { value, dropped, reminders };
+}
+
+/** The steps of `main` that redact logs, unless module.go or an `init` function has such a step. */
+export function lostRedaction(
+  sources: ReadonlyMap<string, string>,
+  mainPackage: string,
+): string[] {
+  const saved = sources.get(posix.join(mainPackage, MODULE_FILE)) ?? "";
+  const entry = ADAPTER_USE.test(saved) ? saved : "";
+  return droppedRedaction(mainSources(sources, mainPackage), entry).map(
+    (setup) => `redact logs, as ${setup.name} at ${positionOf(setup)} does`,
   );
-  // Warn even if no field is missing, because main may do other setup.
-  if (!sources.has(moduleGo))
-    notes.unshift(
-      warningText(
-        `found no call of the SDK's Serve in this program, so the module does not run main: repeat its setup, such as flag defaults and feature gates, in ${MODULE_FILE}`,
-      ),
-    );
-  return { value, reminders: reminders.join(""), notes };
+}
+
+/** The main package's files without the entry point. A module.go may be unrelated. */
+function mainSources(
+  sources: ReadonlyMap<string, string>,
+  mainPackage: string,
+): GoSources {
+  return [...sources].filter(
+    ([file, text]) =>
+      posix.dirname(file) === mainPackage &&
+      !(posix.basename(file) === MODULE_FILE && ADAPTER_USE.test(text)),
+  );
 }
 
 /** Generates `module.go`. */
@@ -189,8 +225,8 @@ ${body}}
   return { path, text, mode: 0o644 };
 }
 
-function describe({ name, file, line }: SetField): string {
-  return `the field ${name}, which ${escaped(file, 200)}:${line} sets`;
+function positionOf({ file, line }: Position): string {
+  return `${escaped(file, 200)}:${line}`;
 }
 
 /**
@@ -198,7 +234,7 @@ function describe({ name, file, line }: SetField): string {
  * @throws FileError file-invalid if there is none
  */
 function functionIn(
-  sources: readonly (readonly [file: string, text: string])[],
+  sources: GoSources,
   folder: string,
 ): { type: string; fields: string } {
   for (const [file, text] of sources) {

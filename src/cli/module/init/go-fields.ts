@@ -3,8 +3,10 @@
  * needs no Go toolchain.
  */
 
-/** A field, and the first source location that sets it. */
-export interface SetField {
+export type GoSources = readonly (readonly [file: string, text: string])[];
+
+/** Where a name is in the source. */
+export interface Position {
   readonly name: string;
   readonly file: string;
   readonly line: number;
@@ -49,14 +51,14 @@ export function missingFields(
   type: string,
   declaration: string,
   module: string,
-  sources: readonly (readonly [file: string, text: string])[],
-): SetField[] {
+  sources: GoSources,
+): Position[] {
   const declared = declaredFields(declaration);
   const moduleCode = withoutLiterals(module);
   const known = new Set(
     fieldsSetIn(moduleCode, type, declared).map(({ name }) => name),
   );
-  const missing: SetField[] = [];
+  const missing: Position[] = [];
   for (const [file, text] of sources) {
     const code = withoutLiterals(text);
     for (const { name, at } of fieldsSetIn(code, type, declared)) {

@@ -184,23 +184,6 @@ describe("cli/module/build", () => {
     expect(readdirSync(join(dir, "out"))).toEqual([".gitignore"]);
   });
 
-  it.each([
-    {
-      file: "cmd/a/module.go",
-      files: { ...GO, "cmd/a/main.go": ownServer("v1") },
-      want: "//go:build ignore",
-    },
-  ])(
-    "warns and prints a $file if the inferred one lacks arguments",
-    async ({ file, files, want }) => {
-      const { dir, stderr } = await plan(files, ".");
-
-      const [before, source] = stderr.split(`save this as ${dir}/${file}:\n`);
-      expect(before).toContain("warning:");
-      expect(source).toContain(want);
-    },
-  );
-
   it("warns about Go settings in another directory, unless the function has its own", async () => {
     const files = {
       ...GO,

@@ -138,8 +138,8 @@ describe.skipIf(missingTool("go"))("module build: Go", () => {
       GOWORK=$PWD/self/go.work ${BUILD} link && cmp first.wasm link/out/shop.wasm`);
   });
 
-  it("builds a function with its own server from a vendor/ that has only the SDK's messages", async () => {
-    const { run } = project({
+  it("builds a function with its own server from a vendor/ that has only the SDK's messages, once the printed module.go is saved", async () => {
+    const { run, write } = project({
       ...GO_MODULE,
       "cmd/function/main.go": `package main
 
@@ -147,18 +147,24 @@ import fnv1 "${SDK}/proto/v1"
 
 type Function struct {
 	fnv1.UnimplementedFunctionRunnerServiceServer
+	region string
 }
 
 func init() { println("started") }
 
-func main() { fnv1.RegisterFunctionRunnerServiceServer(nil, &Function{}) }
+func main() { fnv1.RegisterFunctionRunnerServiceServer(nil, &Function{region: "eu"}) }
 `,
     });
-    await run("go mod vendor && git init --quiet && git add --force .");
+    await run("go mod vendor");
+    const refusal = await run(BUILD, 1);
+    const [, source] = refusal.split(
+      "save this as cmd/function/module.go:\n\n",
+    );
+    write({ "cmd/function/module.go": source });
+    await run("git init --quiet && git add --force .");
 
-    const output = await run(`GOPROXY=off ${BUILD}`);
+    await run(`GOPROXY=off ${BUILD}`);
 
-    expect(output).toContain("the module does not run main");
     expect(await run(CHANGES)).toBe("out/\n");
     expect(await run(`${START} out/function-greeter.wasm`)).toBe("started\n");
   });
