@@ -11,6 +11,7 @@ import (
 var (
 	serviceAccountMounts = []string{"/var/run/secrets/kubernetes.io", "/run/secrets/kubernetes.io"}
 	secretMounts         = []string{"/var/run/secrets", "/run/secrets", "/vault/secrets", "/mnt/secrets-store"}
+	processStatistics    = []string{"/proc/self", "/sys/fs/cgroup"}
 	devices              = []string{"/dev/null", "/dev/random", "/dev/stderr", "/dev/stdout", "/dev/urandom", "/dev/zero"}
 	// These variables name files that a module does not need, or directories that libraries search.
 	optionalPathVariables = []string{
@@ -53,7 +54,7 @@ func checkPath(file string) {
 }
 
 // checkOwnAccess denies the access if the main module called a file API itself. It exempts the home directory, which is
-// normally empty in a pod, and the server's certificates, which a module does not need.
+// normally empty in a pod, and the server's certificates and process statistics, which a response does not depend on.
 func checkOwnAccess(file string) {
 	frames := callerFrames()
 	caller := slices.IndexFunc(frames, func(frame runtime.Frame) bool {
@@ -62,7 +63,7 @@ func checkOwnAccess(file string) {
 	if caller < 0 || !isProgram(frames[caller]) || !isInMainModule(frames[caller].File) {
 		return
 	}
-	if !isWithin(file, os.Getenv("HOME"), os.Getenv("TLS_SERVER_CERTS_DIR")) {
+	if !isWithin(file, os.Getenv("HOME"), os.Getenv("TLS_SERVER_CERTS_DIR")) && !isWithin(file, processStatistics...) {
 		deny("files", "a module has none of the pod's files: use go:embed, or the step's config or env")
 	}
 }

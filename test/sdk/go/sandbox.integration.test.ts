@@ -236,6 +236,8 @@ describe.skipIf(missingTool("go"))("a Go module", () => {
       ["LookPath /usr/bin/helm", {}],
       ["read /tmp/cache.json", {}],
       ["WalkDir /tmp", {}],
+      ["read /proc/self/statm", {}],
+      ["read /sys/fs/cgroup/memory.max", {}],
       ["read /home/nonroot/.config/a", {}],
       ["read /app/.config/a", { HOME: "/app" }],
       ["keypair /tls/server/tls.crt", {}],
