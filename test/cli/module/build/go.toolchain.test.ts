@@ -158,10 +158,10 @@ func main() { fnv1.RegisterFunctionRunnerServiceServer(nil, &Function{region: "e
     await run("go mod vendor");
     const refusal = await run(BUILD, 1);
     const [, source] = refusal.split(
-      "save this as cmd/function/module.go:\n\n",
+      /save this as \S*cmd\/function\/module\.go:\n\n/u,
     );
     write({ "cmd/function/module.go": source });
-    await run("git init --quiet && git add --force .");
+    await run("rm -r out && git init --quiet && git add --force .");
 
     await run(`GOPROXY=off ${BUILD}`);
 
