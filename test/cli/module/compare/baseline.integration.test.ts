@@ -103,6 +103,19 @@ describe.skipIf(missingTool("go"))("module compare against the export", () => {
         );
       });
 
+      it("is inconclusive if an XR from Git leaves a resource of the export that it replaces behind", async () => {
+        const rule = { when: "spec.large", compose: "db", fields: OTHER_KIND };
+        keepPipeline(moduleStep("db", [{ compose: "db" }, rule]));
+        writeExport({ resources: ["db"] });
+        const gateWithXr = (spec) => {
+          write("git.yaml", xr("a/shop", spec, { uid: undefined }));
+          return gateWith(xrdOf({ large: TEXT }), "--xrs git.yaml");
+        };
+
+        expectReport(await gateWithXr({ large: "yes" }), 2, /"db" behind/u);
+        expectReport(await gateWithXr({}), 0, /1 of 1 the same/u);
+      });
+
       it("fails if it drops a status field that the module writes", async () => {
         keepPipeline(moduleStep("db", [{ status: { host: "a" } }]));
         writeExport({ resources: [], status: { ...synced(), host: "a" } });

@@ -83,8 +83,11 @@ export async function pendingSamples(
         step === null ? [] : await pinProblems(step, edited, found.xr, shared);
       [...lacking, ...mismatch].forEach(shared.note);
       noteGaps(inputs, isCreation, shared);
-      const isSynced =
-        files.observed !== null && hasTrueCondition(inputs.xr, "Synced");
+      const showsSynced = (xr: KubernetesObject | undefined) =>
+        files.observed !== null &&
+        xr !== undefined &&
+        hasTrueCondition(xr, "Synced");
+      const isSynced = showsSynced(inputs.xr);
       const sample: PendingSample = {
         name,
         step: label,
@@ -101,6 +104,7 @@ export async function pendingSamples(
         stepKey: `${stepKeyOf(composition, step?.name ?? "")}${isCreation ? " creation" : ""}`,
         isSelected: isSelected(options),
         isSynced,
+        replacesSynced: showsSynced(planned.replaced),
         // The export shows nothing about an XR's first reconcile.
         isBaseline:
           !isCreation &&

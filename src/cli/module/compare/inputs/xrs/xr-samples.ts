@@ -76,15 +76,14 @@ export async function samplesOf(
   const found = withDefinition(given, files);
   return [
     ...(mayEditXrd ? checkStoredXr(found, replaced, files.definition) : []),
-    ...(await compositionResults(name, given, found, shared)),
+    ...(await compositionResults({ name, found, replaced }, given, shared)),
   ];
 }
 
-/** @param found `given` with the defaults and pruning of its XRD */
+/** @param given the XR without the defaults and pruning of its XRD */
 async function compositionResults(
-  name: string,
+  { found, name, replaced }: Pick<Subject, "found" | "name" | "replaced">,
   given: ExportedXr,
-  found: ExportedXr,
   shared: Shared,
 ): Promise<SampleResult[]> {
   const { compareContext, compositions, options } = shared;
@@ -104,7 +103,7 @@ async function compositionResults(
   if (storedUid(exported.xr.object) !== "" && !serves(composition, exported))
     return [unusable(`the XRD moves it to ${namesOf([composition])}`)];
   const xrdEdits = xrdEditsOf(exported, found);
-  const subject = { name, found, composition, exported, xrdEdits };
+  const subject = { name, found, composition, exported, replaced, xrdEdits };
   const isReached = xrdEdits.length > 0 || isSelected(options);
   return shared.untouched.has(composition) && !isReached
     ? await untouchedSamples(shared, (own) => pipelineSamples(subject, own))
