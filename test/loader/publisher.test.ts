@@ -65,7 +65,7 @@ describe("loader/publisher push", () => {
   afterEach(() => registry.close());
 
   it("authenticates with the credential from the Docker config", async () => {
-    const digest = await publisherFor(registry.host, LOGIN).push(
+    const { digest } = await publisherFor(registry.host, LOGIN).push(
       publication(registry.host),
       openScope(),
     );

@@ -13,7 +13,6 @@ import {
 import type { PushProgress } from "../oci/push/upload.js";
 import { uploadBlob } from "../oci/push/upload-blob.js";
 import {
-  findTag,
   probeManifest,
   uploadManifest,
   WITHHELD,
@@ -182,12 +181,20 @@ async function addToReferrersTag(
   { scope }: RepositoryContext,
 ): Promise<void> {
   const tag = referrersTag(subject);
-  const first = await findTag(tag, repository, scope, MAX_REFERRERS_BYTES);
-  let wanted = first === null ? [] : entriesIn(first.bytes);
+  let wanted: JsonValue[] = [];
   for (let tries = 0; tries < MAX_TRIES; tries++) {
+    const found = await probeManifest(
+      tag,
+      repository,
+      scope,
+      MAX_REFERRERS_BYTES,
+    );
     // Only the read-back may be withheld: an index that cannot be read must not be overwritten.
-    const read = tries === 0 ? findTag : probeManifest;
-    const found = await read(tag, repository, scope, MAX_REFERRERS_BYTES);
+    if (found === WITHHELD && tries === 0)
+      throw refuse(
+        "registry-refused",
+        `the registry withholds the referrers index ${repository.name}:${tag} (HTTP 412), probably until it is signed, so the precompiled code cannot be added to it: sign that tag, and try again`,
+      );
     if (found === WITHHELD) return;
     const existing = found === null ? [] : entriesIn(found.bytes);
     wanted = uniqueByDigest([...existing, ...wanted, entry]);

@@ -121,7 +121,8 @@ export async function pushArtifact(
     ));
   const kind = isTagged ? "manifest-exists" : "manifest-pushed";
   const sizeBytes = artifact.manifestBytes.length;
-  parts.onProgress({ kind, digest, sizeBytes });
+  // A withheld tag that was not written may point to another artifact.
+  if (!isTagged || !isWithheld) parts.onProgress({ kind, digest, sizeBytes });
   if (isWithheld)
     parts.onProgress({ kind: "manifest-withheld", digest, sizeBytes });
   return { digest, mediaType: IMAGE_MANIFEST, sizeBytes };

@@ -12,7 +12,7 @@ import { guest } from "../../../support/guests.js";
 import { inProcessProject } from "../../../support/harness/in-process.js";
 
 describe("module push to a registry that serves only signed artifacts", () => {
-  it("publishes precompiled code for the unsigned module, and names both digests to sign", async () => {
+  it("publishes precompiled code for the unsigned module, and names the digests and the referrers tag to sign", async () => {
     const store = new Store();
     const registry = await new PushRegistry(store, null).listen();
     onTestFinished(() => registry.close());
@@ -43,5 +43,13 @@ describe("module push to a registry that serves only signed artifacts", () => {
     expect(JSON.parse(String(store.manifests.get(code).bytes)).subject).toEqual(
       { digest: module, mediaType, size: bytes.length },
     );
+
+    registry.signed.add(module);
+    expect(
+      await run(
+        `module push a.wasm ${registry.host}/${REPOSITORY}:v1 --compiled-code-key ci.pem`,
+        2,
+      ),
+    ).toMatch(new RegExp(`:${module.replace(":", "-")} .*sign that tag`, "u"));
   });
 });

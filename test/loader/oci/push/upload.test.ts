@@ -395,7 +395,7 @@ describe("loader/oci/push/upload", () => {
       registry.received.length = 0;
 
       expect(await push({})).toEqual(PUSHED);
-      expect(lastEvents()).toEqual(["manifest-exists", "manifest-withheld"]);
+      expect(lastEvents()).toEqual(["blob-exists", "manifest-withheld"]);
       registry.signed.add(DIGEST);
       expect(await push({})).toEqual(PUSHED);
       expect(lastEvents()).toEqual(["blob-exists", "manifest-exists"]);
