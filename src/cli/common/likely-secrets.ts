@@ -28,15 +28,23 @@ const SECRET_ENDINGS = [
   /(?:access|account|admin|api|app|auth|client|deploy|encryption|hmac|jwt|license|master|private|secret|session|signing|ssh|tls)_?key/u,
   /secret_key_base/u,
 ];
+/** A suffix for a secret's encoding, environment or role. Any other may name a setting, as in PASSWORD_POLICY. */
+const QUALIFIERS =
+  /b64|base64|hex|json|pem|value|prod|production|live|stage|staging|dev|test|qa|uat|ci|ro|rw|readonly|read|write|admin|root|primary|secondary|replica|old|new|previous|current|eu|us/u;
 const CLEAR_SECRET_NAME = new RegExp(
-  String.raw`(?:${SECRET_ENDINGS.map(({ source }) => source).join("|")})(?:_?\d+|_(?:b64|base64|hex|json|pem|value))?$`,
+  String.raw`(?:${SECRET_ENDINGS.map(({ source }) => source).join("|")})(?:_?\d+(?!\d)|_(?:${QUALIFIERS.source}))*$`,
   "iu",
 );
 const SECRET_NAME =
   /token|secret|passw(?:or)?d|passphrase|credential|(?:api|access|private)_?keys?$|(?:api|access|private)key|(?:^|_)(?:auth|dsn|key)$/iu;
 /** Such a variable only refers to a secret, or describes it. */
 const REFERENCE_NAME =
-  /^(?:max|min)_|_(?:count|days|dir|file|hours|length|minutes|name|namespace|path|seconds|size|timeout|ttl|url)$/iu;
+  /^(?:max|min)_|_(?:count|days|dir|expiry|file|hours|length|minutes|name|namespace|path|rotation|seconds|size|source|timeout|ttl|type|url)$/iu;
+/** Such a variable has the name of a Kubernetes Secret, if its value is a valid one. */
+const SECRET_OBJECT_VARIABLE = /(?:existing|pull|tls)_?secret$/iu;
+const OBJECT_NAME = /^[a-z\d.-]+$/u;
+/** In lower case only, because a key in base64 can also start with a slash. */
+const ABSOLUTE_PATH = /^(?:\/[a-z\d_.-]+){2,}$/u;
 /** The fields of such an object are secrets, whatever their names. */
 const COLLECTION_NAME = /(?:secret|password|token|credential)s$/iu;
 
@@ -44,21 +52,33 @@ const COLLECTION_NAME = /(?:secret|password|token|credential)s$/iu;
 const EMBEDDED_SECRETS = [
   // A URL, unless the colon starts a port or an image's tag.
   /:\/\/[^/:\s]*:(?!\d+[?#])(?<secret>[^/@\s]+)@(?!sha256:)/gu,
+  // A URL whose password has an unescaped slash.
+  /:\/\/[\w.-]+:(?!\d)(?<secret>[^@\s"]+)@(?!sha256:)/gu,
   // A DSN of Go's MySQL driver.
   /^[\w.-]+:(?<secret>\S+)@(?:tcp\(|unix\(|\/)/gu,
-  // A setting in a connection string, a query or a command line.
-  /(?:passw(?:or)?d|\bpwd|(?:access|account|api)_?key|client_?secret|(?:[?&]|access_?|auth_?)token)=["']?(?<secret>[^\s"';&]+)/giu,
+  // A setting in a connection string, a query, a command line, or JSON, YAML or INI text.
+  /(?:passw(?:or)?d|\bpwd|(?:access|account|api)_?key|client_?secret|(?:[?&]|access_?|auth_?)token)(?:=|[ \t]+=[ \t]*|["'][ \t]*:[ \t]*|:[ \t]+)["']?(?<secret>[^\s"';&,}]+)/giu,
+  // An Authorization header.
+  /(?:^|[:="'] ?)Bearer (?<secret>[^\s"']+)/gu,
+  // A token or a webhook with its issuer's prefix.
+  /(?:\b(?:gh[pousr]_|github_pat_|glpat-|xox[bp]-)|^sk-(?=[\w-]{20})|hooks\.slack\.com\/services\/)(?<secret>\S+)/gu,
   /(?<secret>-----BEGIN [A-Z ]{0,20}PRIVATE KEY)/gu,
 ];
 /** An empty value or a boolean, as in REQUIRE_TOKEN=true. */
-const NO_SECRET = /^(?:true|false|yes|no|on|off|0|1)?$/iu;
+const NO_SECRET = /^(?:true|false|yes|no|on|off|null|0|1)?$/iu;
 /** Where a template has its secret. */
 const PLACEHOLDER = /^(?:\$?\{|\$\(|<.*>$|%[sv]$)/u;
 
 /** Whether a variable's name or value leaves little doubt that it is a secret. */
 export function isClearlySecret([name, value]: Pair): boolean {
   if (NO_SECRET.test(value)) return false;
-  return CLEAR_SECRET_NAME.test(asVariableName(name)) || hasSecretInside(value);
+  const words = asVariableName(name);
+  const isReference =
+    ABSOLUTE_PATH.test(value) ||
+    (SECRET_OBJECT_VARIABLE.test(words) && OBJECT_NAME.test(value));
+  return (
+    (CLEAR_SECRET_NAME.test(words) && !isReference) || hasSecretInside(value)
+  );
 }
 
 /** Whether a variable may be a secret. */
@@ -66,6 +86,7 @@ export function looksSecret([name, value]: Pair): boolean {
   if (NO_SECRET.test(value)) return false;
   if (isClearlySecret([name, value])) return true;
   const words = asVariableName(name);
+  if (CLEAR_SECRET_NAME.test(words)) return true;
   return SECRET_NAME.test(words) && !REFERENCE_NAME.test(words);
 }
 
@@ -98,9 +119,10 @@ function secretsInObject(
   { name, path }: Field,
 ): LikelySecret[] {
   const label = object["name"] ?? object["key"];
-  // In a reference, a selector or a tag, `key` is the name of something else.
+  // In a reference, a selector, a taint or a tag, `key` is the name of something else.
   const isKeyAName =
-    name.endsWith("Ref") || "operator" in object || "value" in object;
+    name.endsWith("Ref") ||
+    ["effect", "operator", "value"].some((field) => field in object);
   const prefix = COLLECTION_NAME.test(name) ? `${name}_` : "";
   return Object.entries(object).flatMap(([key, member]) => {
     // A resource that is named "credentials" has an enum in `ready`.

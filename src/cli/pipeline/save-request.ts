@@ -174,16 +174,31 @@ function trimForWarmUp(request: JsonObject): Omissions {
   return { removed, redacted: [...new Set(paths)] };
 }
 
+/** The name of a member of `passwords` or `tokens`. */
+const SECRET_MEMBER = /(?:password|token)s(?:_|$)/iu;
+
 /** Replaces the fields that look secret with placeholders, and returns their paths. */
 function redactLikelySecrets(request: JsonObject): string[] {
   const fields = likelySecretFields(request);
+  const { name, namespace } = [
+    "observed",
+    "composite",
+    "resource",
+    "metadata",
+  ].reduce((object, field) => objectOrEmpty(object[field]), request);
   // A placeholder keeps the field's type, so that the function can still decode the request.
   for (const { replace, value } of fields)
     replace(typeof value === "number" ? 0 : REDACTED_MARKER);
   // A doubtful value, such as that of `secretStore`, may also be that of ordinary fields.
   const secrets = fields
-    .filter(({ name, value }) => isClearlySecret([name, String(value)]))
-    .map(({ value }) => String(value));
+    .filter(
+      (field) =>
+        SECRET_MEMBER.test(field.name) ||
+        isClearlySecret([field.name, String(field.value)]),
+    )
+    .map(({ value }) => String(value))
+    // A Secret is often named after its XR, whose identity must stay.
+    .filter((value) => value !== name && value !== namespace);
   return [...fields.map(({ path }) => path), ...redact(request, secrets)];
 }
 

@@ -171,6 +171,33 @@ describe("module run --save-request", () => {
     await run("module run hello.wasm --request saved.json");
   });
 
+  it("redacts copies of listed passwords, and keeps the XR's name and ordinary fields", async () => {
+    const name = "shop-production";
+    const kept = {
+      tolerations: [{ key: "spot", effect: "NoSchedule" }],
+      tokenExpiry: "1h",
+      credentials: { source: "IRSA" },
+    };
+    const spec = {
+      ...kept,
+      clientSecret: name,
+      passwords: { alice: "hunter2-alice" },
+      copy: "hunter2-alice",
+    };
+    const { read, run } = await setUp({
+      "xr.json": { ...xr, metadata: { ...xr.metadata, name }, spec },
+    });
+
+    await run("module run hello.wasm --xr xr.json --save-request saved.json");
+
+    const text = read("saved.json");
+    expect(text).not.toContain("hunter2");
+    expect(JSON.parse(text).observed.composite.resource).toMatchObject({
+      metadata: { name },
+      spec: kept,
+    });
+  });
+
   it("saves a valid request if a resource's name looks secret", async () => {
     const resources = { credentials: { resource: xr, ready: "READY_TRUE" } };
     const { read, run } = await setUp({
