@@ -33,7 +33,11 @@ export {
 export { type ChosenModule, prepareModule } from "./prepare-module.js";
 export { createRecorder } from "./recording/recorder.js";
 export { redactSecrets } from "./recording/redact.js";
-export { COMMAND_LIMITS, secretRedactor } from "./secrets/request-secrets.js";
+export {
+  COMMAND_LIMITS,
+  MARKER,
+  secretRedactor,
+} from "./secrets/request-secrets.js";
 export { isSecretField, isSecretKind } from "./secrets/secret-fields.js";
 export {
   logXrOf,

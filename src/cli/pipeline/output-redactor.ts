@@ -1,16 +1,19 @@
 /** `--fail-on-delete` needs the cluster's Secrets, and its output goes to the log of a CI job. */
 import {
   create,
+  fromBinary,
   type JsonObject,
   type JsonValue,
   toBinary,
 } from "@bufbuild/protobuf";
 
-import { isSecretField, secretRedactor } from "../../function/index.js";
+import { isSecretField, MARKER, secretRedactor } from "../../function/index.js";
 import {
   type RunFunctionRequest,
   RunFunctionRequestSchema,
 } from "../../gen/run_function_pb.js";
+import { objectOrEmpty } from "../files/objects/fields.js";
+import { looksSecret } from "../common/likely-secrets.js";
 import type { Pair } from "../common/options.js";
 
 export interface OutputRedactor {
@@ -24,8 +27,6 @@ export interface OutputRedactor {
    */
   readonly document: (document: JsonObject) => JsonObject;
 }
-
-const MARKER = "(redacted)";
 
 /** Without `--fail-on-delete`, the output is that of `crossplane render`. */
 const NO_REDACTION: OutputRedactor = {
@@ -66,10 +67,37 @@ export function createOutputRedactor(
   }
 
   return {
-    addRequest: (request) => redactors.push(secretRedactor(request)),
+    addRequest: (request) => redactors.push(nameKeepingRedactor(request)),
     text: redactText,
     document: (document) => redactObject(document),
   };
+}
+
+/**
+ * A Secret also has values such as a database's name. One that is part of an observed resource's
+ * name is not redacted, so that the plan names the resource, unless its key suggests a secret.
+ */
+function nameKeepingRedactor(request: Uint8Array): OutputRedactor["text"] {
+  let names: string[] | undefined;
+  return secretRedactor(request, ({ isBase64, key, value }) => {
+    const text = isBase64 ? Buffer.from(value, "base64").toString() : value;
+    if (key === null || looksSecret([key, text])) return false;
+    names ??= observedNames(request);
+    return names.some((name) => name.includes(text));
+  });
+}
+
+/** Returns the strings with which the plan identifies the observed resources. */
+function observedNames(request: Uint8Array): string[] {
+  const { observed } = fromBinary(RunFunctionRequestSchema, request);
+  return Object.entries(observed?.resources ?? {}).flatMap(
+    ([key, { resource }]) => {
+      const { name, namespace } = objectOrEmpty(resource?.["metadata"]);
+      return [key, resource?.["kind"], name, namespace].filter(
+        (one) => typeof one === "string",
+      );
+    },
+  );
 }
 
 /** Wraps the values of variables in a request, in which a redactor finds them. */

@@ -22,7 +22,7 @@ import {
  */
 const QUOTED =
   /"(?:[^"\\]|\\.)*"|(?<= with labels )(?:[^"\\]|\\.)*(?= (?:in namespace |\(requirements\.\w+\[)")/gu;
-const MARKER = "(redacted)";
+export const MARKER = "(redacted)";
 const REDACTED = `"${MARKER}"`;
 const WITHHELD = "(withheld)";
 
@@ -70,11 +70,15 @@ export interface RunSecrets {
   readonly dropIndex: () => void;
 }
 
-/** @param onWithheld called once if the request cannot be searched, so that all text is withheld */
+/**
+ * @param onWithheld called once if the request cannot be searched, so that all text is withheld
+ * @param isRedacted selects the secrets to search for
+ */
 export function runSecretsOf(
   request: Uint8Array,
   limits: SearchLimits,
   onWithheld?: (reason: string) => void,
+  isRedacted = isSecretInLog,
 ): RunSecrets {
   let secrets: SecretValue[] | undefined;
   let probe: SecretMatcher | undefined;
@@ -82,7 +86,7 @@ export function runSecretsOf(
   let isWithheld = false;
   const find = () => (secrets ??= secretsOf(request, limits));
   const index = (prefixesOnly: boolean) =>
-    limitedMatcher(find().filter(isSecretInLog), limits, {
+    limitedMatcher(find().filter(isRedacted), limits, {
       findsLoggedForms: true,
       lineMarker: MARKER,
       prefixesOnly,
@@ -117,9 +121,20 @@ export function runSecretsOf(
   };
 }
 
-/** The log's redaction, for the messages of a command. */
-export function secretRedactor(request: Uint8Array): RunSecrets["redact"] {
-  return runSecretsOf(request, COMMAND_LIMITS).redact;
+/**
+ * The log's redaction, for the messages of a command.
+ * @param isPublic selects further values that are not redacted
+ */
+export function secretRedactor(
+  request: Uint8Array,
+  isPublic?: (secret: SecretValue) => boolean,
+): RunSecrets["redact"] {
+  return runSecretsOf(
+    request,
+    COMMAND_LIMITS,
+    undefined,
+    (secret) => isSecretInLog(secret) && !isPublic?.(secret),
+  ).redact;
 }
 
 /**

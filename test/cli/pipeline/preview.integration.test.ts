@@ -326,6 +326,40 @@ describe("secrets under --fail-on-delete", () => {
     );
   });
 
+  it.each([
+    "render xr.json composition.json --module-dir .",
+    "module run a.wasm --xr xr.json",
+  ])(
+    "do not hide a resource's name in %s, unless it is a password",
+    async (args) => {
+      const login = secret("shop-login", {
+        DB: btoa("payments"),
+        PASSWORD: btoa("hunter2-long"),
+      });
+      const named = (name: string) => ({
+        ...CONFIG_MAP,
+        metadata: {
+          name,
+          namespace: "team-a",
+          annotations: { "crossplane.io/composition-resource-name": name },
+        },
+      });
+      const items = [login, named("payments"), named("hunter2-long")];
+      const { run } = inProcessProject({
+        "a.wasm": await returning(composing(login)),
+        "xr.json": XR,
+        "composition.json": compositionOf("a.wasm"),
+        "observed.json": { apiVersion: "v1", kind: "List", items },
+      });
+
+      const output = await run(`${args} -o observed.json --fail-on-delete`, 1);
+
+      expect(output).toContain('plan: delete "payments"');
+      expect(output).toMatch(/would delete .*team-a\/payments/u);
+      expect(output).not.toMatch(/hunter2|aHVudGVy/u);
+    },
+  );
+
   it("are redacted in the results of a failed pipeline", async () => {
     const { run } = await setUp("SEVERITY_FATAL");
 
