@@ -26,13 +26,27 @@ export interface FoundManifest {
   readonly digest: Digest;
 }
 
+/**
+ * Fetches the manifest for a tag or digest. Returns null if it does not exist.
+ * @throws LoaderError
+ */
+export async function findTag(
+  reference: string,
+  repository: PushRepository,
+  scope: RequestScope,
+  maxBytes: number = MAX_IMAGE_MANIFEST_BYTES,
+): Promise<FoundManifest | null> {
+  const response = await getManifest(reference, repository, scope);
+  return readFound(response, repository, maxBytes);
+}
+
 /** A manifest that exists, but that the registry's policy does not let anyone pull yet. */
 export const WITHHELD = "withheld";
 export type Withheld = typeof WITHHELD;
 
 /**
- * Fetches the manifest for a tag or digest. Returns null if it does not exist. With HTTP 412, Harbor
- * withholds a manifest until it is signed or scanned.
+ * Like {@link findTag}, but accepts HTTP 412, with which Harbor withholds a manifest until it is
+ * signed or scanned.
  * @throws LoaderError
  */
 export async function probeManifest(
