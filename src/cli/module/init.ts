@@ -14,6 +14,7 @@ import {
 } from "./init/changes.js";
 import { BUILD_ADVICE } from "./init/conversion.js";
 import { convert, detectLanguage } from "./init/convert.js";
+import { IncompleteEntryError } from "./init/conversion.js";
 import LANGUAGES from "./init/languages.json" with { type: "json" };
 import { manifestNameOf } from "./init/manifest-name.js";
 import { fixForChecks } from "./init/project-checks.js";
@@ -171,7 +172,10 @@ async function initExisting(
 ): Promise<void> {
   const language = await detectLanguage(folder, shownPath(path), lang);
   const hadAdapter = await hasAdapter(folder, language);
-  const additions = await convert(folder, language);
+  const additions = await convert(folder, language).catch((thrown: unknown) => {
+    if (thrown instanceof IncompleteEntryError) print(thrown.remedy);
+    throw thrown;
+  });
   const { files, name, notes = [] } = additions;
   const found = await manifestNameOf(additions, folder);
   const plainName = found?.isPlain ? found.name : null;

@@ -5,9 +5,11 @@ import { NoFunctionError } from "../init/conversion.js";
 import {
   IGNORE_CONSTRAINT,
   instantiation,
-  lostRedaction,
   MAIN_NOT_RUN,
   MODULE_FILE,
+  redactionFailure,
+  saveAdvice,
+  SETUP_LOST,
 } from "../init/go-entry.js";
 import {
   callsServe,
@@ -78,11 +80,8 @@ export function findGoEntry(project: GoProject, folder: string): GoEntry {
     const text = sources.get(moduleGo) ?? "";
     const source = text.replace(IGNORE_CONSTRAINT, "//go:build wasip1");
     const entry = { path: moduleGo, source, origin: "project" } as const;
-    const lost = text.includes("wasmfn.Run(")
-      ? lostRedaction(sources, mainPackage)
-      : [];
-    if (lost.length === 0) return { ...entry, notes: [] };
-    const failure = `${file} does not run main, and does not ${lost.join(", or ")}: create the same logger there, or the module may log secrets`;
+    const failure = redactionFailure(goModule.path, sources, mainPackage, file);
+    if (failure === null) return { ...entry, notes: [] };
     return { ...entry, notes: [failure], failure };
   }
 
@@ -98,6 +97,7 @@ export function findGoEntry(project: GoProject, folder: string): GoEntry {
     };
   }
   const { value, dropped, reminders } = instantiation(
+    goModule.path,
     sources,
     root,
     mainPackage,
@@ -106,10 +106,27 @@ export function findGoEntry(project: GoProject, folder: string): GoEntry {
   const entry = { path, source, origin: "inferred" } as const;
   if (dropped.length === 0)
     return { ...entry, notes: [`note: ${MAIN_NOT_RUN}`] };
-  const failure = `${MAIN_NOT_RUN}, and would lack its setup`;
-  const rename = sources.has(moduleGo) ? `rename ${file}, ` : "";
-  const remedy = `make main call Serve, or ${rename}complete each TODO and save this as ${file}:\n\n//go:build ignore\n\n${source}`;
-  return { ...entry, notes: [`${failure}: ${remedy}`], failure };
+  const advice = saveAdvice(file, sources.has(moduleGo));
+  const note = `${SETUP_LOST}: ${advice}:\n\n//go:build ignore\n\n${source}`;
+  return { ...entry, notes: [note], failure: SETUP_LOST };
+}
+
+/** Returns an error message if the project's own ./build would drop the log redaction of its own server. */
+export function scriptFailure({
+  root,
+  goModule,
+  sources,
+}: GoProject): string | null {
+  const serving = findMainPackages(goModule, sources, callsServe);
+  for (const folder of findMainPackages(goModule, sources, startsOwnServer)) {
+    const path = posix.join(folder, MODULE_FILE);
+    const isIgnored = IGNORE_CONSTRAINT.test(sources.get(path) ?? "");
+    if (isIgnored || serving.includes(folder)) continue;
+    const file = shownPath(join(root, path));
+    const failure = redactionFailure(goModule.path, sources, folder, file);
+    if (failure !== null) return failure;
+  }
+  return null;
 }
 
 /** A file of the main package that sets the warm-up request. */

@@ -3,6 +3,7 @@ import { access, constants, readdir } from "node:fs/promises";
 import { join, posix, relative } from "node:path";
 
 import { errorText } from "../../../common/errors.js";
+import type { Print } from "../../common/exit-code.js";
 import { FileError } from "../../files/error.js";
 import { readFileText } from "../../files/text.js";
 import { MODULE_FILE, WARM_UP_FILE } from "../init/go-entry.js";
@@ -21,6 +22,7 @@ import {
   type GoEntry,
   type GoProject,
   noGoFunction,
+  scriptFailure,
   warmUpSource,
 } from "./go-entry.js";
 import type { BuildPlan } from "./plan.js";
@@ -82,6 +84,22 @@ export async function planGo(folder: string): Promise<BuildPlan> {
       }
     },
   };
+}
+
+/**
+ * Checks a project that its own ./build builds.
+ * @throws BuilderFailure if the module would lose log redaction
+ */
+export async function checkGoScript(root: string, print: Print): Promise<void> {
+  // The script reports an invalid project itself.
+  const found = await readGoModule(root).catch((thrown: unknown) => {
+    if (thrown instanceof FileError) return null;
+    throw thrown;
+  });
+  const failure = found && scriptFailure({ root, ...found });
+  if (failure === null) return;
+  print(failure);
+  throw new BuilderFailure(failure, 1);
 }
 
 /** Reports an unreadable file in a directory that seems to have no function, so that it is not skipped. */

@@ -8,6 +8,17 @@ export class NoFunctionError extends FileError {
   }
 }
 
+/** The inferred entry point would lack some of the server's setup. */
+export class IncompleteEntryError extends FileError {
+  /** The remedy, with the file to complete. An error message is printed on one line, so it cannot have a file. */
+  readonly remedy: string;
+
+  constructor(message: string, remedy: string) {
+    super("file-invalid", message);
+    this.remedy = remedy;
+  }
+}
+
 /** The alternative for a project that cannot take a copy of the adapter. */
 export const BUILD_ADVICE =
   "run `function-wasm module build` instead, which adds no files";

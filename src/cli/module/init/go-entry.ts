@@ -5,7 +5,7 @@ import { escaped } from "../../../common/errors.js";
 import { FileError } from "../../files/error.js";
 import { readFileText } from "../../files/text.js";
 import { exists } from "../shared/project-files.js";
-import { BUILD_ADVICE } from "./conversion.js";
+import { BUILD_ADVICE, IncompleteEntryError } from "./conversion.js";
 import {
   bodyAt,
   type GoSources,
@@ -20,11 +20,8 @@ import {
   GO_SDK,
   type GoModule,
 } from "./go-main.js";
-import {
-  droppedRedaction,
-  droppedSetup,
-  withoutRequestCode,
-} from "./go-server-setup.js";
+import { droppedRedaction } from "./go-redaction.js";
+import { droppedSetup, withoutRequestCode } from "./go-server-setup.js";
 import type { NewFile } from "./template.js";
 import { warningText } from "../../common/diagnostics.js";
 
@@ -34,6 +31,7 @@ export const WARM_UP_FILE = "warmup.json";
 export const IGNORE_CONSTRAINT = /^\/\/go:build[ \t]+ignore[ \t]*$/mu;
 export const MAIN_NOT_RUN =
   "found no call of the SDK's Serve in this program, so the module does not run main";
+export const SETUP_LOST = `${MAIN_NOT_RUN}, and would lack its setup`;
 const ADAPTER_USE = /\bwasmfn\./u;
 
 /** The module's entry point, and warnings about it. */
@@ -45,7 +43,7 @@ export interface Entry {
 /**
  * Generates the entry point. It runs `main` if that calls the SDK's `Serve`, and otherwise
  * instantiates the function's type.
- * @throws FileError file-invalid
+ * @throws FileError file-invalid, also if the module would lack the setup of `main`
  */
 export async function entryPoint(
   goModule: GoModule,
@@ -70,22 +68,37 @@ export async function entryPoint(
   if (serving.length > 0)
     return await entryForMain(modulePath, sources, folder, mainPackage);
 
+  const shown = join(folder, path);
+  const leak = redactionFailure(modulePath, sources, mainPackage, shown);
+  if (leak !== null) throw new FileError("file-invalid", leak);
   const { value, reminders, dropped } = instantiation(
+    modulePath,
     sources,
     folder,
     mainPackage,
   );
-  const notes = [
-    ...(sources.has(path) ? [] : [MAIN_NOT_RUN]),
-    ...dropped.map((each) => `${MODULE_FILE} does not ${each}`),
-  ].map((text) => warningText(text));
   const file = moduleFile(
     path,
     modulePath,
     "The module runs this when it starts. It never calls main.",
     `${reminders}\twasmfn.Run(${value}, wasmfn.WarmUp(wasmfnWarmUp))\n`,
   );
+  if (dropped.length > 0 && !hasEntry(sources, mainPackage))
+    throw new IncompleteEntryError(
+      SETUP_LOST,
+      `before you repeat this command, ${saveAdvice(shown, sources.has(path))}:\n\n${file.text}`,
+    );
+  const notes = [
+    ...(sources.has(path) ? [] : [MAIN_NOT_RUN]),
+    ...dropped.map((each) => `${MODULE_FILE} does not ${each}`),
+  ].map((text) => warningText(text));
   return { file, notes };
+}
+
+/** @param isTaken whether an unrelated file has the entry point's name */
+export function saveAdvice(file: string, isTaken: boolean): string {
+  const rename = isTaken ? `rename ${file}, ` : "";
+  return `make main call Serve, or ${rename}complete each TODO and save this as ${file}`;
 }
 
 /** @throws FileError file-invalid when the project's `build` would not run main */
@@ -144,6 +157,7 @@ async function findConflict(
  * @throws FileError file-invalid
  */
 export function instantiation(
+  modulePath: string,
   sources: ReadonlyMap<string, string>,
   folder: string,
   mainPackage: string,
@@ -151,9 +165,11 @@ export function instantiation(
   const own = mainSources(sources, mainPackage);
   const { type, fields } = functionIn(own, folder);
   const hasLog = /^\s*log\s+logging\.Logger\b/mu.test(fields);
-  const value = `&${type}{${hasLog ? "log: wasmfn.Logger()" : ""}}`;
+  const redaction = lostRedaction(modulePath, sources, mainPackage);
+  // The adapter's logger does not redact.
+  const value = `&${type}{${hasLog && redaction.length === 0 ? "log: wasmfn.Logger()" : ""}}`;
   const saved = sources.get(posix.join(mainPackage, MODULE_FILE)) ?? "";
-  const isSaved = ADAPTER_USE.test(saved);
+  const isSaved = hasEntry(sources, mainPackage);
   const dropped = [
     ...missingFields(
       type,
@@ -166,20 +182,52 @@ export function instantiation(
     ...(isSaved ? [] : droppedSetup(own, type)).map(
       (setup) => `repeat the setup with ${setup.name} at ${positionOf(setup)}`,
     ),
-    ...lostRedaction(sources, mainPackage),
+    ...redaction,
   ];
   const reminders = dropped.map((each) => `\t// TODO: ${each}.\n`).join("");
   return { value, dropped, reminders };
 }
 
+/**
+ * Returns an error message if the project's entry point skips `main`, and lacks its log redaction.
+ * @param file the entry point's name in that message
+ */
+export function redactionFailure(
+  modulePath: string,
+  sources: ReadonlyMap<string, string>,
+  mainPackage: string,
+  file: string,
+): string | null {
+  const saved = sources.get(posix.join(mainPackage, MODULE_FILE)) ?? "";
+  if (!saved.includes("wasmfn.Run(")) return null;
+  const lost = lostRedaction(modulePath, sources, mainPackage);
+  if (lost.length === 0) return null;
+  const instead = saved.includes("wasmfn.Logger()")
+    ? " instead of wasmfn.Logger()"
+    : "";
+  return `${file} does not run main, and does not ${lost.join(", or ")}: create the same logger there${instead}, or the module may log secrets`;
+}
+
+function hasEntry(
+  sources: ReadonlyMap<string, string>,
+  mainPackage: string,
+): boolean {
+  const text = sources.get(posix.join(mainPackage, MODULE_FILE));
+  return ADAPTER_USE.test(text ?? "");
+}
+
 /** The steps of `main` that redact logs, unless module.go or an `init` function has such a step. */
-export function lostRedaction(
+function lostRedaction(
+  modulePath: string,
   sources: ReadonlyMap<string, string>,
   mainPackage: string,
 ): string[] {
-  const saved = sources.get(posix.join(mainPackage, MODULE_FILE)) ?? "";
-  const entry = ADAPTER_USE.test(saved) ? saved : "";
-  return droppedRedaction(mainSources(sources, mainPackage), entry).map(
+  return droppedRedaction(
+    modulePath,
+    sources,
+    posix.join(mainPackage, MODULE_FILE),
+    hasEntry(sources, mainPackage),
+  ).map(
     (setup) => `redact logs, as ${setup.name} at ${positionOf(setup)} does`,
   );
 }

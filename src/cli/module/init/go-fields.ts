@@ -85,7 +85,7 @@ function declaredFields(declaration: string): string[] {
 }
 
 /**
- * Finds the fields set by a composite literal, or by an assignment in a file that creates the
+ * Finds the fields set by a composite literal, or by an assignment or a pointer in a file that creates the
  * function or has `main`.
  */
 function fieldsSetIn(
@@ -109,10 +109,13 @@ function fieldsSetIn(
       at += element.length + 1;
     }
   }
-  const assignments = new RegExp(String.raw`\.(${NAME})\s*=(?!=)`, "gu");
-  for (const { 1: name = "", index } of createsFunction
-    ? code.matchAll(assignments)
-    : [])
-    if (declared.includes(name)) found.push({ name, at: index });
+  const assignments = new RegExp(
+    String.raw`(?<=&\w+)\.${NAME}|\.${NAME}(?=(?:\.${NAME}|\[[^\]\n]*\])*\s*=(?!=))`,
+    "gu",
+  );
+  for (const match of createsFunction ? code.matchAll(assignments) : []) {
+    const name = match[0].slice(1);
+    if (declared.includes(name)) found.push({ name, at: match.index });
+  }
   return found.filter(({ name }) => !name.startsWith("Unimplemented"));
 }

@@ -25,8 +25,10 @@ export async function missingInGoFunction(folder: string): Promise<Additions> {
   const files = sources.has(entry.file.path) ? [] : [entry.file];
   const mainPackage = posix.dirname(entry.file.path);
   const warmUp = posix.join(mainPackage, WARM_UP_FILE);
+  const source = sources.get(entry.file.path) ?? entry.file.text;
+  const embedsWarmUp = source.includes(`//go:embed ${WARM_UP_FILE}`);
   // The runtime replaces an empty request with its built-in one.
-  if (files.length > 0 && !(await exists(join(folder, warmUp))))
+  if (embedsWarmUp && !(await exists(join(folder, warmUp))))
     files.push({ path: warmUp, text: "{}\n", mode: 0o644 });
   const assignment = `package=${shellWord(mainPackage)}`;
   for (const added of await readTemplate("go")) {
@@ -41,8 +43,7 @@ export async function missingInGoFunction(folder: string): Promise<Additions> {
   }
   const notes = [...entry.notes];
   // Only `module build` adds the request to a module.go that lacks it.
-  const lacksWarmUp =
-    sources.get(entry.file.path)?.includes("wasmfn.WarmUp(") === false;
+  const lacksWarmUp = !source.includes("wasmfn.WarmUp(");
   if (lacksWarmUp && (await exists(join(folder, warmUp))))
     notes.push(
       warningText(

@@ -92,6 +92,22 @@ export function findMainPackages(
   );
 }
 
+/** A package's folder, and those that it imports directly or indirectly within the Go module. */
+export function findImportedFolders(
+  modulePath: string,
+  sources: ReadonlyMap<string, string>,
+  start: string,
+): Set<string> {
+  const all = new Set([...sources.keys()].map((path) => posix.dirname(path)));
+  const found = new Set([start]);
+  for (const folder of found)
+    for (const [path, text] of sources)
+      for (const other of posix.dirname(path) === folder ? all : [])
+        if (text.includes(`"${posix.join(modulePath, other)}"`))
+          found.add(other);
+  return found;
+}
+
 export function isInMainPackage(text: string): boolean {
   return /^package main\b/mu.test(text) && !IGNORED_FILE.test(text);
 }

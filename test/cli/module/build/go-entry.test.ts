@@ -1,4 +1,6 @@
 /** The entry point of a Go program that starts its own gRPC server, whose `main` the module does not run. */
+import { readdirSync } from "node:fs";
+
 import { describe, expect, it } from "vitest";
 
 import { runModule } from "../run-module.js";
@@ -37,8 +39,8 @@ interface Program {
   readonly files?: Record<string, string>;
 }
 
-async function build({ imports = "", setup = "", rest = "", files }: Program) {
-  const { dir, write } = project({
+function create({ imports = "", setup = "", rest = "", files }: Program) {
+  return project({
     "go.mod": `module example.com/fn\n\nrequire ${SDK} v0.7.1\n`,
     "fn.go": FUNCTION,
     "main.go": `package main
@@ -66,6 +68,10 @@ ${rest}
 `,
     ...files,
   });
+}
+
+async function build(program: Program) {
+  const { dir, write } = create(program);
   const env = { PATH: dir, XDG_CACHE_HOME: project({}).dir };
   const again = () => runModule(["build", dir], { env });
   const { code, stderr } = await again();
@@ -113,8 +119,34 @@ describe("cli/module/build/go-entry", () => {
     { want: "os.Setenv", setup: 'os.Setenv("REGION", "eu")' },
     { want: "time.Local", setup: "time.Local = zone" },
     {
-      want: "grpc.UnaryInterceptor",
+      want: "grpc.UnaryHandler",
       setup: "option := grpc.UnaryInterceptor(label)",
+      rest: "func label(next grpc.UnaryHandler) {}",
+    },
+    { want: "field region", setup: 'flag.StringVar(&f.region, "r", "eu", "")' },
+    { want: "field region", setup: 'f.region["a"].name = "eu"' },
+    {
+      want: "tier at main.go:22",
+      rest: 'var tier = flag.String("tier", "", "")\nfunc (f *Function) a() { use(*tier) }',
+    },
+    {
+      want: "backups at main.go:22",
+      rest: 'func init() { flag.BoolVar(&backups, "b", true, "") }',
+    },
+    {
+      want: "backups at main.go:23",
+      setup: "log.Fatal(root.Execute())",
+      rest: "var root = &cobra.Command{Run: run}\nfunc run() { backups = true }",
+    },
+    {
+      want: "backups at main.go:22",
+      setup: "c.apply()",
+      rest: "func (c *Config) apply() { backups = true }",
+    },
+    {
+      want: "tier",
+      setup: '*current() = "gold"',
+      rest: "var tier string\nfunc current() *string { return &tier }\nfunc (f *Function) a() { use(current()) }",
     },
     {
       want: "labeller",
@@ -141,6 +173,41 @@ describe("cli/module/build/go-entry", () => {
 
   it.each([
     { name: "serves" },
+    {
+      name: "logs its version",
+      imports: '"example.com/fn/internal/build"',
+      setup: 'log.Printf("starting %s", build.Version)',
+    },
+    {
+      name: "exports telemetry",
+      imports:
+        '"go.opentelemetry.io/otel"\n\tgp "github.com/grpc-ecosystem/go-grpc-prometheus"',
+      setup:
+        "otel.SetTracerProvider(p)\n\tgrpc.UnaryInterceptor(gp.UnaryServerInterceptor)",
+    },
+    {
+      name: "handles signals and its command line",
+      imports:
+        'ctrl "sigs.k8s.io/controller-runtime"\n\t"github.com/urfave/cli/v2"',
+      setup: "run(ctrl.SetupSignalHandler(), &cli.App{})",
+    },
+    {
+      name: "calls the methods of its command",
+      setup: "kong.Parse(&CLI{}).Run()",
+      rest: "func (c *CLI) Run() { c.listen() }\nfunc (c *CLI) listen() {}",
+    },
+    { name: "replaces the package's logger", setup: "logger = slog.New(h)" },
+    {
+      name: "formats logs, and mentions a secret elsewhere",
+      setup:
+        'dir := flag.String("tls-secret", "", "The TLS secret")\n\tuse(slog.HandlerOptions{ReplaceAttr: utc}, dir)',
+      rest: "func utc(_ []string, a slog.Attr) slog.Attr { return a }",
+    },
+    {
+      name: "logs with a logger that the module also initializes",
+      setup: 'audit.Info("starting")',
+      rest: 'var audit = newLogger(slog.HandlerOptions{ReplaceAttr: hide("token")})',
+    },
     {
       name: "creates the SDK's logger",
       setup: "f.log, _ = function.NewLogger(true)",
@@ -177,6 +244,9 @@ describe("cli/module/build/go-entry", () => {
     'func setUpLogs() { slog.SetDefault(newLogger(slog.HandlerOptions{ReplaceAttr: hide("token")})) }',
     'var options = slog.HandlerOptions{ReplaceAttr: filter}\nfunc filter() { hide("token") }\nfunc setUpLogs() { slog.SetDefault(newLogger(options)) }',
     "func setUpLogs() { log.SetOutput(redactor{os.Stderr}) }",
+    'func (safe) Handle(r slog.Record) {\n\tdrop(r, "token")\n}\nfunc setUpLogs() { slog.SetDefault(slog.New(safe{})) }',
+    'func setUpLogs() { keys := []string{"token"}; use(slog.HandlerOptions{ReplaceAttr: hide(keys)}) }',
+    'func hiding(key string) { use(slog.HandlerOptions{ReplaceAttr: hide(key)}) }\nfunc setUpLogs() { hiding("token") }',
   ])(
     "fails until module.go repeats the log redaction of `%s`",
     async (rest) => {
@@ -187,6 +257,58 @@ describe("cli/module/build/go-entry", () => {
       expect(
         await save(printed.replace("\twasmfn.Run", "\tsetUpLogs()\n$&")),
       ).toContain(ACCEPTED);
+    },
+  );
+
+  it("finds redaction in a project package, and does not accept the adapter's logger for it", async () => {
+    const { printed, save } = await build({
+      imports: '"example.com/fn/logs"',
+      setup: "f.log = logs.New()",
+      files: {
+        "logs/logs.go":
+          'package logs\n\nfunc New() { use(slog.HandlerOptions{ReplaceAttr: hide("token")}) }\n',
+      },
+    });
+    const withLogger = (logger: string) =>
+      printed.replace("Function{}", `Function{log: ${logger}}`);
+
+    expect(printed).toContain("TODO: set the field log");
+    expect(await save(printed)).toContain("ReplaceAttr at logs/logs.go:3");
+    expect(
+      await save(`${withLogger("wasmfn.Logger()")}var unused = logs.New()\n`),
+    ).toContain("instead of wasmfn.Logger()");
+    expect(await save(withLogger("logs.New()"))).toContain(ACCEPTED);
+  });
+
+  it("module init writes nothing until the printed module.go is saved", async () => {
+    const { dir, write } = create({ setup: 'f.region = "eu"' });
+
+    const { code, stderr } = await runModule(["init", dir]);
+
+    expect(code).not.toBe(0);
+    expect(stderr).toContain("\n\t// TODO: set the field region");
+    expect(readdirSync(dir).sort()).toEqual(["fn.go", "go.mod", "main.go"]);
+    write({ "module.go": /\/\/go:build[^]*\n\}\n/u.exec(stderr)?.[0] });
+    expect((await runModule(["init", dir])).code).toBe(0);
+    expect(readdirSync(dir)).toContain("warmup.json");
+  });
+
+  it.each([
+    { start: "RegisterFunctionRunnerServiceServer(s, f)", isRefused: true },
+    { start: "function.Serve(f)", isRefused: false },
+  ])(
+    "checks the redaction of a project with its own ./build: $isRefused for $start",
+    async ({ start, isRefused }) => {
+      const { dir, write } = create({});
+      await runModule(["init", dir]);
+      write({
+        "main.go": `package main\n\nimport "${SDK}"\n\nfunc main() {\n\tlog.SetOutput(redactor{})\n\t${start}\n}\n`,
+      });
+
+      const env = { PATH: dir, XDG_CACHE_HOME: project({}).dir };
+      const { stderr } = await runModule(["build", dir], { env });
+
+      expect(stderr).toContain(isRefused ? "may log secrets" : "needs bash");
     },
   );
 

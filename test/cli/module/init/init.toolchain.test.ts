@@ -220,12 +220,10 @@ describe("cli/module/init", () => {
       "module.go does not set the field ttl, which main.go:6 sets";
     const moduleGo = join(folder, "module.go");
 
-    expect(init("fields", "--lang", "go").stderr.match(/warning.*/gu)).toEqual([
-      expect.stringContaining("the module does not run main"),
-      expect.stringContaining(warning),
-    ]);
-    const written = readFileSync(moduleGo, "utf8");
+    const refusal = init("fields", "--lang", "go").stderr;
+    const [written = ""] = /\/\/go:build[^]*\n\}\n/u.exec(refusal) ?? [];
     expect(written).toContain("// TODO: set the field ttl");
+    writeFileSync(moduleGo, written);
 
     expect(init("fields", "--lang", "go").stderr).toContain(warning);
     writeFileSync(
