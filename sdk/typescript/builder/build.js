@@ -1,8 +1,7 @@
 /**
- * Usage: node build.js <entry> <module.wasm> [source inferred]
+ * Usage: node build.js <entry> <module.wasm> [source]
  *
- * `function-wasm module build` passes the entry's source code if the project has no such file, and then an
- * `InferredEntry` as JSON.
+ * `function-wasm module build` passes the entry's source code if the project has no such file.
  */
 import { readFile, writeFile } from "node:fs/promises";
 import path from "node:path";
@@ -19,15 +18,10 @@ import { customSection } from "./sections.js";
 import { mapStack } from "./stack.js";
 import { applyWarmUp } from "./warm-up/warm-up.js";
 
-const [entry = "", output = "", source, inferred] = process.argv.slice(2);
+const [entry = "", output = "", source] = process.argv.slice(2);
 const sourcePath = path.resolve(path.dirname(output), "function.js");
 try {
-  const table = await bundle(
-    entry,
-    sourcePath,
-    source,
-    inferred && JSON.parse(inferred),
-  );
+  const table = await bundle(entry, sourcePath, source);
   /** @type {import("./denials.js").BuildEvent[]} */
   const events = [];
   const cold = await componentize(sourcePath, (each) => events.push(each))

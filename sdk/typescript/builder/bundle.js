@@ -52,16 +52,10 @@ const SERVER_STUB = `
  * @param {string} entry
  * @param {string} outfile
  * @param {string} source exports `run`
- * @param {import("./checks/server-losses.js").InferredEntry} [inferred]
  * @returns {Promise<import("./stack.js").LineTable>}
  * @throws {Error} with one line for each problem
  */
-export async function bundle(
-  entry,
-  outfile,
-  source = sourceFor(entry),
-  inferred = undefined,
-) {
+export async function bundle(entry, outfile, source = sourceFor(entry)) {
   const { errors, warnings, metafile, provided } = await buildWithBuiltIns(
     (imports) => optionsFor(source, outfile, imports),
   );
@@ -72,8 +66,7 @@ export async function bundle(
   );
   const sections = sectionsOf(code, metafile);
   const withPino = withPinoIfNeeded(source, sections);
-  if (withPino !== source)
-    return await bundle(entry, outfile, withPino, inferred);
+  if (withPino !== source) return await bundle(entry, outfile, withPino);
   for (const warning of warnings) console.warn(`warning: ${explain(warning)}`);
   refuseLocalImports(metafile);
   const probedImports = checkOptionalImports(metafile);
@@ -88,12 +81,7 @@ export async function bundle(
   noteRewrittenDeclarations(sections);
   const ownFiles = table.files.filter(isOwnFile);
   noteSilentDifferences(ownFiles, usesPaths(provided));
-  const serverVariables = await checkServer(
-    entry,
-    sections,
-    ownFiles,
-    inferred,
-  );
+  const serverVariables = await checkServer(entry, sections, ownFiles, source);
   /** @type {import("./origin.js").BuildData} */
   const data = {
     project: { ownFiles, probedImports, serverVariables },

@@ -38,7 +38,7 @@ export function nodesIn(node, found = []) {
 
 /**
  * @param {string} entry such as module.mjs
- * @returns {{ files?: Node, options?: Node }} the expressions of those that it exports
+ * @returns {{ files?: Node, options?: Node, run?: Node }} the expressions of those that it exports
  */
 export function readEntryExports(entry) {
   const { module, program } = parse(readText(entry), entry);
@@ -53,10 +53,30 @@ export function readEntryExports(entry) {
       .flatMap(({ entries }) => entries)
       .map((each) => [each.exportName.name, valueOf(each.localName.name)]),
   );
-  // A project with a copy of the adapter has `run = component(handler, options)`.
-  const options = values.get("run")?.arguments?.[1] ?? values.get("options");
+  // A project with a copy of the adapter has `run = component(handler, options)`, and nothing reads its `options`.
+  const run = values.get("run");
+  const options = run?.arguments
+    ? run.arguments[1]
+    : (run ?? values.get("options"));
   return {
+    run,
     files: values.get("files"),
     options: options?.type === "Identifier" ? valueOf(options.name) : options,
   };
+}
+
+/**
+ * @param {Node} property
+ * @returns {string} empty for a spread
+ */
+export function keyOf({ key }) {
+  return key?.name ?? key?.value ?? "";
+}
+
+/**
+ * @param {Node} node
+ * @returns {string} `b` for `b` and `a.b`, and otherwise empty
+ */
+export function lastName(node) {
+  return (node.property ?? node).name ?? "";
 }

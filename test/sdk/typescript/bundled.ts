@@ -21,12 +21,7 @@ export const tsconfig = (options = {}) => ({
 /** Bundles `fn/src/main.ts` as for a module, but without the globals that need the module's engine. */
 export async function bundled(
   files: Record<string, unknown>,
-  {
-    before = "true",
-    exitCode = 0,
-    entry = 'import "./src/main.ts";',
-    inferred = undefined as object | undefined,
-  } = {},
+  { before = "true", exitCode = 0, entry = 'import "./src/main.ts";' } = {},
 ) {
   const { dir, run, write } = project({});
   cpSync(`${templateDir("typescript")}/wasmfn`, `${dir}/fn/wasmfn`, {
@@ -39,7 +34,7 @@ export async function bundled(
     "fn/wasmfn/globals.js": "globalThis.wasmfnCaught = (error) => error;",
     "fn/wasmfn/host.js": "export function log() {}",
     "fn/bundle.mjs": `import { bundle } from "./wasmfn/bundle.js";
-      await bundle("module.mjs", "out/function.mjs", ${JSON.stringify(entry)}, ${JSON.stringify(inferred)})
+      await bundle("module.mjs", "out/function.mjs", ${JSON.stringify(entry)})
         .catch(({ message }) => { console.error(message); process.exit(1); });`,
     ...files,
   });

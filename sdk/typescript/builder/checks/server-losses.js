@@ -1,25 +1,28 @@
 /** Fails the build if the module would lack what the gRPC server gives the function. */
+import { existsSync } from "node:fs";
 import path from "node:path";
 
 import { lineAt, readCode, readText } from "../project.js";
-import { nodesIn, parse, readEntryExports } from "../syntax.js";
+import {
+  keyOf,
+  lastName,
+  nodesIn,
+  parse,
+  readEntryExports,
+} from "../syntax.js";
+import { lostSettings } from "./server-settings.js";
 
 /** @import { Node } from "../syntax.js" */
-/** @typedef {{ files: string[], code: string }} Server its own files, and the code in them that it uses */
+/** @typedef {{ files: string[], code: string }} Program the project's files in a bundle, and the code in them that it uses */
 /** @typedef {{ location: string, option: string, literal: string | undefined }} LogFilter */
 /**
- * @typedef {object} InferredEntry the function that the CLI found in a project without an entry point
- * @property {string} file
- * @property {string} name
- * @property {boolean} isClass
- * @property {boolean} isDefault
- * @property {boolean} takesArguments
+ * @typedef {object} InferredEntry an entry point that the CLI generated
  * @property {string} template the entry point for the user to complete
+ * @property {import("./server-settings.js").HandlerClass | undefined} handlerClass
  */
 
-/** Names of values that do not change a response. */
-const DIAGNOSTICS =
-  /^(?:log|\w*[lL]ogger|pino|level|logLevel|debug|verbose|tracer|undefined)$/;
+/** The CLI starts each generated entry point with this comment. */
+const INFERRED_MARKER = "Inferred by function-wasm";
 const PASSES_LOGGER = /\blogger\b|\bFunctionRunner\(/;
 /** A call whose options are written out, so that none comes from another file. */
 const PLAIN_PINO_CALL = /\bpino\((?:\)|\{(?![^;]*\.\.\.))/;
@@ -30,33 +33,71 @@ const REMOVES_DATA =
   /redact|mask|scrub|saniti[sz]|censor|hid(?:e|den)|secret|token|passw|credential|\*\*\*|undefined|delete |\.replace|\.map\(|\] = |\.\.\.\w+\s*\}\s*=/i;
 
 /**
- * @param {Server} server
- * @param {string[]} bundled the module's files
+ * @param {Program} server
+ * @param {Program} module
  * @param {string} entry
- * @param {InferredEntry} [inferred]
+ * @param {string} source takes the place of a missing `entry`
  * @returns {void}
- * @throws {Error} with each loss, and the entry point to complete if it is inferred
+ * @throws {Error} with each loss, and how to complete the entry point
  */
-export function refuseLosses(server, bundled, entry, inferred) {
-  const filters = lostLogFilters(server, bundled, entry);
-  const settings = inferred?.isClass ? lostSettings(server, inferred) : [];
+export function refuseLosses(server, module, entry, source) {
+  const isSaved = existsSync(entry);
+  const inferred = inferredEntry(isSaved ? readText(entry) : source);
+  const filters = lostLogFilters(server, module.files, entry);
+  const settings = inferred
+    ? lostSettings(server, module, inferred.handlerClass, filters.length > 0)
+    : [];
+  const loggerOption = readEntryExports(entry).run
+    ? "component(fn, { logger })"
+    : "export const options = { logger }";
   const lines = [
     ...settings.map(
       (location) =>
-        `${location}: the gRPC server gives the function settings that the module lacks. Pass constant ones in ${entry}, and read variables inside the function.`,
+        `${location}: the gRPC server gives the function settings that the module lacks. Repeat constant ones in ${entry}, and read variables inside the function.`,
     ),
     ...filters.map(
       ({ location, option }) =>
-        `${location}: the gRPC server's logger has the option "${option}", so the module would log what the server redacts. Pass the same logger in the options of ${entry}, as { logger }.`,
+        `${location}: the gRPC server's logger has the option "${option}", so the module would log what the server redacts. Pass the same logger in ${entry}, with \`${loggerOption}\`.`,
     ),
   ];
   if (lines.length === 0) return;
-  if (inferred)
+  if (inferred && !isSaved)
     lines.push(
       `Complete this file, and save it as ${path.resolve(entry)}:\n`,
       entryToComplete(inferred, settings, filters),
     );
+  else if (settings.length > 0)
+    lines.push(
+      `${entry} is checked as an inferred entry point, because it has the line "${INFERRED_MARKER}". Delete that line once the file repeats the server's setup.`,
+    );
   throw new Error(lines.join("\n"));
+}
+
+/**
+ * @param {string} code of an entry point
+ * @returns {InferredEntry | undefined} undefined if the user has taken it over
+ */
+function inferredEntry(code) {
+  if (!code.includes(INFERRED_MARKER)) return undefined;
+  const nodes = nodesIn(parse(code).program);
+  const handler = nodes.find(({ callee }) => callee?.name === "component")
+    ?.arguments[0];
+  const localName = (handler?.callee ?? handler)?.name;
+  const statement = nodes.find(
+    ({ type, specifiers }) =>
+      type === "ImportDeclaration" && specifiers[0]?.local.name === localName,
+  );
+  if (!handler || !statement)
+    return { template: code, handlerClass: undefined };
+  const { imported } = statement.specifiers[0];
+  const file = path.normalize(statement.source.value);
+  return {
+    template: `${code.slice(statement.start, statement.end)}\n\nexport default ${code.slice(handler.start, handler.end)};`,
+    handlerClass:
+      handler.type === "NewExpression"
+        ? { file, name: imported?.name ?? localName, isDefault: !imported }
+        : undefined,
+  };
 }
 
 /**
@@ -66,10 +107,10 @@ export function refuseLosses(server, bundled, entry, inferred) {
  * @returns {string} never with a logger that redacts less than the server's
  */
 function entryToComplete({ template }, settings, filters) {
-  const lines = [template.trimEnd()];
+  const lines = [template];
   if (settings.length > 0)
     lines.push(
-      `// Pass what the gRPC server passes in ${settings.join(", ")}.`,
+      `// Repeat what the gRPC server does in ${settings.join(", ")}.`,
     );
   const [filter, ...others] = filters;
   if (filter === undefined) return lines.join("\n");
@@ -79,119 +120,12 @@ function entryToComplete({ template }, settings, filters) {
     ...lines,
     filter.literal && others.length === 0
       ? `export const options = { logger: pino({ ${filter.literal} }) };`
-      : `// Copy the logger's options from ${[...locations].join(", ")} into this line, and uncomment it:\n// export const options = { logger: pino({ }) };`,
+      : `// Copy the logger's options from ${[...locations].join(", ")} into this line, and uncomment it:\n// export const options = { logger: pino({ ... }) };`,
   ].join("\n");
 }
 
 /**
- * Only warns if the function's class has parameters that may need no value, such as a logger.
- *
- * @param {Server} server
- * @param {InferredEntry} inferred
- * @returns {string[]} where the server passes arguments to that class, or sets a field of its instance
- */
-function lostSettings(server, inferred) {
-  const defaults = parameterDefaults(inferred);
-  const calls = [];
-  const locations = new Set();
-  for (const file of server.files) {
-    const code = readText(file);
-    const nodes = parse(code, file)
-      .program.body.filter((statement) => isUsed(statement, server))
-      .flatMap((statement) => nodesIn(statement));
-    const names = namesOfClass(nodes, inferred);
-    /** @type {(node: Node) => boolean} */
-    const creates = (node) =>
-      node?.type === "NewExpression" && names.includes(lastName(node.callee));
-    const instances = nodes
-      .filter(({ init }) => creates(init))
-      .map(({ id }) => id.name);
-    calls.push(...nodes.filter(creates));
-    for (const node of nodes) {
-      const isLost = creates(node)
-        ? node.arguments.some(
-            (/** @type {Node} */ value, /** @type {number} */ index) =>
-              !(value.raw && value.raw === defaults[index]) &&
-              !isDiagnostic(value),
-          )
-        : node.type === "AssignmentExpression" &&
-          instances.includes(node.left.object?.name ?? "") &&
-          !isDiagnostic(node.left);
-      if (isLost) locations.add(`${file}:${lineAt(code, node.start)}`);
-    }
-  }
-  const isPlain =
-    calls.length > 0 && calls.every((call) => call.arguments.length === 0);
-  if (inferred.takesArguments && locations.size === 0 && !isPlain)
-    console.warn(
-      `warning: the module passes no arguments to new ${inferred.name}(). If it needs them, complete this file, and save it as ${path.resolve("module.mjs")}:\n\n${inferred.template}`,
-    );
-  return [...locations];
-}
-
-/**
- * @param {Node} statement at the top level
- * @param {Server} server
- * @returns {boolean} false for an export that the server's bundle lacks, such as a helper for tests
- */
-function isUsed({ declaration }, server) {
-  const name = (declaration?.declarations?.[0] ?? declaration)?.id?.name;
-  return name === undefined || server.code.includes(name);
-}
-
-/**
- * @param {InferredEntry} inferred
- * @returns {(string | undefined)[]} the code of each literal default of its constructor
- */
-function parameterDefaults({ file, name }) {
-  const { body } = nodesIn(parse(readText(file), file).program).find(
-    ({ type, id }) => type === "ClassDeclaration" && id?.name === name,
-  ) ?? { body: { body: [] } };
-  /** @type {Node[]} */
-  const members = body.body;
-  /** @type {Node[]} */
-  const parameters =
-    members.find(({ kind }) => kind === "constructor")?.value.params ?? [];
-  return parameters.map((each) => (each.parameter ?? each).right?.raw);
-}
-
-/**
- * @param {Node[]} nodes of a file
- * @param {InferredEntry} inferred
- * @returns {(string | undefined)[]} the names that the file may have for the class
- */
-function namesOfClass(nodes, { file, name, isDefault }) {
-  const stem = path.parse(file).name;
-  const aliases = nodes
-    .filter(({ type }) => type === "ImportDeclaration")
-    .flatMap(({ source, specifiers }) =>
-      specifiers.filter((/** @type {Node} */ { imported }) =>
-        imported
-          ? imported.name === name
-          : isDefault && path.parse(source.value).name === stem,
-      ),
-    );
-  return [name, ...aliases.map(({ local }) => local.name)];
-}
-
-/**
- * @param {Node} value
- * @returns {boolean} whether it has only loggers and logging levels
- */
-function isDiagnostic(value) {
-  // Such as `logger as Logger` or `options?.debug`.
-  if (/^(?:TS|Chain)/.test(value.type)) return isDiagnostic(value.expression);
-  if (value.type === "ObjectExpression")
-    return value.properties.every((/** @type {Node} */ property) =>
-      DIAGNOSTICS.test(keyOf(property)),
-    );
-  if (value.type === "CallExpression")
-    return isDiagnostic(value.callee.object ?? value.callee);
-  return DIAGNOSTICS.test(lastName(value));
-}
-
-/**
- * @param {Server} server
+ * @param {Program} server
  * @param {string[]} bundled
  * @param {string} entry
  * @returns {LogFilter[]}
@@ -212,7 +146,9 @@ function lostLogFilters({ files }, bundled, entry) {
       .map((property) => ({
         location: `${file}:${lineAt(code, property.start)}`,
         option: keyOf(property),
-        literal: isLiteral(property) ? textOf(property) : undefined,
+        literal: isLiteral(property)
+          ? `${keyOf(property)}: ${textOf(property.value)}`
+          : undefined,
       }));
   });
 }
@@ -239,7 +175,7 @@ function hasLoggerOption(entry, bundled) {
 
 /**
  * @param {import("oxc-parser").ParseResult} file
- * @returns {Node[]} the properties of its objects, except those that it passes to a class or an unrelated package
+ * @returns {Node[]} the properties that it sets, except in a resource or in the options of a class or an unrelated package
  */
 function possibleLogOptions({ module, program }) {
   const unrelated = module.staticImports
@@ -255,11 +191,16 @@ function possibleLogOptions({ module, program }) {
         : callee && unrelated.includes((callee.object ?? callee).name),
     )
     .flatMap((call) => call.arguments);
+  const inResources = nodes
+    .filter((node) => node.value && keyOf(node) === "spec")
+    .flatMap(({ value }) => nodesIn(value));
   return nodes
-    .filter(
-      (node) => node.type === "ObjectExpression" && !skipped.includes(node),
-    )
-    .flatMap(({ properties }) => properties);
+    .filter((node) => !skipped.includes(node) && !inResources.includes(node))
+    .flatMap(({ type, properties, left, right, start }) => {
+      if (type === "AssignmentExpression" && left.object?.name)
+        return { key: left.property, value: right, start };
+      return type === "ObjectExpression" ? properties : [];
+    });
 }
 
 /**
@@ -272,15 +213,18 @@ function removesData(property, textOf) {
   /** @type {(hook: Node) => boolean} */
   const onlyAdds = (hook) =>
     hook.params?.[0]?.type === "Identifier" &&
-    /\.\.\.\w+\s*[,})]|\.apply\(/.test(textOf(hook)) &&
+    (/\.\.\.\w+\s*[,})]|\.apply\(/.test(textOf(hook)) ||
+      returnsParameter(hook)) &&
     !REMOVES_DATA.test(textOf(hook));
   switch (keyOf(property)) {
     case "redact":
       return !/^(?:\[\s*\]|true|false|undefined)$/.test(textOf(value));
     case "serializers":
-      return (value.properties ?? [value]).some(
-        (/** @type {Node} */ each) =>
-          !/\bstdSerializers(?:\.\w+)?$/.test(textOf(each)),
+      return (value.properties ?? [value]).some((/** @type {Node} */ each) =>
+        // The module's logger has only the text of an error, without its other fields.
+        /^err(?:or)?$/.test(keyOf(each))
+          ? REMOVES_DATA.test(textOf(each))
+          : !/\bstdSerializers(?:\.\w+)?$/.test(textOf(each)),
       );
     case "formatters":
       // Only the formatter `log` sees the fields.
@@ -307,17 +251,20 @@ function isLiteral({ value }) {
 }
 
 /**
- * @param {Node} property
- * @returns {string} empty for a spread
+ * @param {Node} hook
+ * @returns {boolean} whether it returns its first parameter, and uses it otherwise only to assign fields
  */
-function keyOf({ key }) {
-  return key?.name ?? key?.value ?? "";
-}
-
-/**
- * @param {Node} node
- * @returns {string} `b` for `b` and `a.b`, and otherwise empty
- */
-function lastName(node) {
-  return (node.property ?? node).name ?? "";
+function returnsParameter({ params: [{ name }], body }) {
+  const nodes = nodesIn(body);
+  const returns = nodes.filter(({ type }) => type === "ReturnStatement");
+  const writes = nodes.filter(
+    ({ operator, left }) =>
+      operator === "=" && left.object?.name === name && !left.computed,
+  );
+  const uses = nodes.filter((node) => node.name === name);
+  return (
+    returns.length > 0 &&
+    returns.every(({ argument }) => argument?.name === name) &&
+    uses.length === returns.length + writes.length
+  );
 }

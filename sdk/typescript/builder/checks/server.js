@@ -13,6 +13,8 @@ import { nodesIn, parse } from "../syntax.js";
 import { refuseLosses } from "./server-losses.js";
 
 const SOURCE = /(?<!\.(?:test|spec|d))\.[cm]?[jt]s$/;
+const FOR_DEVELOPMENT =
+  /(?:^|[/._-])(?:dev|local|debug|e2e|test(?:s|ing)?|mocks?|examples?)[/._-]/;
 const STARTS_SERVER = /\b(?:serve|startServer|newGrpcServer)\(/;
 /** Each has the names in its group. The last one is for helpers, and for commander's options. */
 const READS = [
@@ -42,18 +44,18 @@ const SERVER_SETTING =
  * @param {string} entry of the module
  * @param {import("../data-files/locations.js").Section[]} sections of its bundle
  * @param {string[]} bundled its files
- * @param {import("./server-losses.js").InferredEntry} [inferred]
+ * @param {string} source takes the place of a missing `entry`
  * @returns {Promise<[name: string, location: string][]>} the variables that only the server may read
- * @throws {Error} if the module would lack the server's constructor arguments or log redaction
+ * @throws {Error} if the module would lack the server's settings or log redaction
  */
-export async function checkServer(entry, sections, bundled, inferred) {
+export async function checkServer(entry, sections, bundled, source) {
   const mains = findMains(bundled);
   for (const main of mains) noteSetup(main, entry);
 
   const server = await bundleServer(mains);
-  refuseLosses(server, bundled, entry, inferred);
   // The bundles have no unused code, such as a helper in the function's file that only the server calls.
   const moduleCode = codeOfFiles(sections, isOwnFile);
+  refuseLosses(server, { files: bundled, code: moduleCode }, entry, source);
   const inModule = new Map(namesIn(moduleCode, POSSIBLE_READS));
   const inServer = new Map(namesIn(server.code, POSSIBLE_READS));
   /** @param {[name: string, location: string]} read */
@@ -73,16 +75,22 @@ export async function checkServer(entry, sections, bundled, inferred) {
 
 /**
  * @param {string[]} bundled the module's files
- * @returns {string[]} the files that start the gRPC server
+ * @returns {string[]} the files that start the gRPC server. One for development or tests counts only if there is no other.
  */
 function findMains(bundled) {
-  return [...filesIn("."), ...filesIn("src", { recursive: true })].filter(
+  const mains = [
+    ...filesIn("."),
+    ...filesIn("src", { recursive: true }),
+    ...filesIn("bin"),
+  ].filter(
     (file) =>
       SOURCE.test(file) &&
       !file.includes("node_modules/") &&
       !bundled.includes(file) &&
       STARTS_SERVER.test(readCode(file)),
   );
+  const deployed = mains.filter((file) => !FOR_DEVELOPMENT.test(file));
+  return deployed.length > 0 ? deployed : mains;
 }
 
 /**

@@ -3,12 +3,10 @@ import { join } from "node:path";
 
 import { WARM_UP_FILE } from "../init/go-entry.js";
 import {
-  type Candidate,
   ENTRY,
   entryFor,
   findFunction,
   moduleName,
-  referenceTo,
 } from "../init/typescript-function.js";
 import { exists } from "../shared/project-files.js";
 import type { BuildJob, BuildPlan } from "./plan.js";
@@ -32,7 +30,7 @@ export async function planTypeScript(folder: string): Promise<BuildPlan> {
     );
     // The builder writes its bundle beside the module, where the project's linter would find it.
     const staged = join(workDir, "module.wasm");
-    const inferred = found === null ? [] : inferredEntry(found);
+    const inferred = found === null ? [] : [entryFor(found)];
     await node(join(adapter, "wasmfn/build.js"), ENTRY, staged, ...inferred);
     await rename(staged, output);
   }
@@ -45,11 +43,4 @@ export async function planTypeScript(folder: string): Promise<BuildPlan> {
     notes: [],
     run,
   };
-}
-
-/** Returns the builder's arguments for an inferred entry point: its code, and its `InferredEntry`. */
-function inferredEntry(found: Candidate): string[] {
-  const { statement, value } = referenceTo(found);
-  const template = `${statement}\n\nexport default ${value};\n`;
-  return [entryFor(found), JSON.stringify({ ...found, template })];
 }

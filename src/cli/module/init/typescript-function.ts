@@ -33,7 +33,7 @@ const COMPOSE_FUNCTION =
   /^export\s+(?:async\s+)?function\s+(?<name>\w+)\s*\([^,)]*RunFunctionRequest\s*,[^,)]*ComposeResponse\b/gmu;
 
 /** An exported FunctionHandler or ComposeFunction. */
-export interface Candidate {
+interface Candidate {
   /** Relative to the project. */
   readonly file: string;
   readonly name: string;
@@ -182,26 +182,20 @@ function candidatesIn(file: string, text: string): Candidate[] {
   }));
 }
 
-/** The import statement and the expression with which an entry point gets the function. */
-export function referenceTo({ file, name, isClass, isDefault }: Candidate): {
-  statement: string;
-  value: string;
-} {
+/** Generates the entry point. The builder compares it with the server while it has its first line. */
+export function entryFor({
+  file,
+  name,
+  isClass,
+  isDefault,
+}: Candidate): string {
   const local = name === "run" || name === "component" ? "handler" : name;
   const named = local === name ? name : `${name} as ${local}`;
-  return {
-    statement: `import ${isDefault ? local : `{ ${named} }`} from ${JSON.stringify(`./${file}`)};`,
-    value: isClass ? `new ${local}()` : local,
-  };
-}
-
-/** Generates the entry point that passes the function to the adapter. */
-export function entryFor(found: Candidate): string {
-  const { statement, value } = referenceTo(found);
-  return `// The entry point of the WebAssembly module.
-${statement}
+  return `// Inferred by function-wasm. Delete this line once the file repeats the server's setup.
+// The entry point of the WebAssembly module.
+import ${isDefault ? local : `{ ${named} }`} from ${JSON.stringify(`./${file}`)};
 import { component } from "./wasmfn/component.js";
 
-export const run = component(${value});
+export const run = component(${isClass ? `new ${local}()` : local});
 `;
 }
