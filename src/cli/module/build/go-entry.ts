@@ -111,17 +111,16 @@ export function findGoEntry(project: GoProject, folder: string): GoEntry {
   return { ...entry, notes: [note], failure: SETUP_LOST };
 }
 
-/** Returns an error message if the project's own ./build would drop the log redaction of its own server. */
+/** Returns an error message if the project's own ./build would drop the log redaction of `main`. */
 export function scriptFailure({
   root,
   goModule,
   sources,
 }: GoProject): string | null {
-  const serving = findMainPackages(goModule, sources, callsServe);
-  for (const folder of findMainPackages(goModule, sources, startsOwnServer)) {
+  const serves = (text: string) => callsServe(text) || startsOwnServer(text);
+  for (const folder of findMainPackages(goModule, sources, serves)) {
     const path = posix.join(folder, MODULE_FILE);
-    const isIgnored = IGNORE_CONSTRAINT.test(sources.get(path) ?? "");
-    if (isIgnored || serving.includes(folder)) continue;
+    if (IGNORE_CONSTRAINT.test(sources.get(path) ?? "")) continue;
     const file = shownPath(join(root, path));
     const failure = redactionFailure(goModule.path, sources, folder, file);
     if (failure !== null) return failure;

@@ -83,6 +83,8 @@ async function build(program: Program) {
   return { code, stderr, printed, save };
 }
 
+const REDACTS = "log.SetOutput(redactor{})\n\t";
+
 describe("cli/module/build/go-entry", () => {
   it.each([
     { want: "field region, which main.go:15 sets", setup: 'f.region = "eu"' },
@@ -294,7 +296,11 @@ describe("cli/module/build/go-entry", () => {
   });
 
   it.each([
-    { start: "RegisterFunctionRunnerServiceServer(s, f)", isRefused: true },
+    {
+      start: `${REDACTS}RegisterFunctionRunnerServiceServer(s, f)`,
+      isRefused: true,
+    },
+    { start: `${REDACTS}function.Serve(f)`, isRefused: true },
     { start: "function.Serve(f)", isRefused: false },
   ])(
     "checks the redaction of a project with its own ./build: $isRefused for $start",
@@ -302,7 +308,7 @@ describe("cli/module/build/go-entry", () => {
       const { dir, write } = create({});
       await runModule(["init", dir]);
       write({
-        "main.go": `package main\n\nimport "${SDK}"\n\nfunc main() {\n\tlog.SetOutput(redactor{})\n\t${start}\n}\n`,
+        "main.go": `package main\n\nimport "${SDK}"\n\nfunc main() {\n\t${start}\n}\n`,
       });
 
       const env = { PATH: dir, XDG_CACHE_HOME: project({}).dir };
