@@ -21,6 +21,9 @@ _SKIPPED = re.compile(r"^wasmfn/|(?:^|/)(?:tests?/|test_)|_pb2(?:_grpc)?\.py$")
 _DEVELOPMENT = re.compile(
     r"^(?:docs?|e2e|examples?|hack|scripts|tools)/|(?:_test|conftest)\.py$"
 )
+# A class that a `dictConfig` names, as `ast.unparse` prints it.
+_CONFIGURED_CLASS = re.compile(r"'(?:\(\)|class)': '(?:\w+\.)*(\w+)\.(\w+)'")
+ENTRY = Path("module.py")
 DEFINITIONS = (ast.AsyncFunctionDef, ast.ClassDef, ast.FunctionDef)
 
 # Top-level statements, by file and line.
@@ -57,17 +60,16 @@ class ServerCode:
 
     def of_module(self) -> Statements:
         """Returns what the module may run."""
-        files = {file for file, _ in self.runners} | {Path("module.py")}
+        files = {file for file, _ in self.runners} | {ENTRY}
         roots = {
             key: each
             for key, each in _run_on_import(files, self.sources).items()
-            if not (isinstance(each, ast.If) and "__name__" in words(each.test))
+            if not is_main_guard(each)
         }
         return _reachable(roots | self.runners, self.sources, skipped={})
 
-    def used_by(self, file: Path, statements: Iterable[ast.stmt]) -> Statements:
-        """Returns these statements of a file, and those that they use."""
-        roots = {(file, each.lineno): each for each in statements}
+    def used_by(self, roots: Statements) -> Statements:
+        """Returns these statements, and those that they use."""
         return _reachable(roots, self.sources, skipped=self.runners)
 
 
@@ -153,7 +155,17 @@ def _reachable(
             continue
         found[key] = statement
         names = words(statement)
-        for other in (file, *_imported_files(parse(sources[file]), names, sources)):
+        tree = parse(sources[file])
+        files = [file, *_imported_files(tree, names, sources)]
+        names |= {
+            each.name
+            for each in ast.walk(tree)
+            if isinstance(each, ast.alias) and each.asname in names
+        }
+        for module, name in _CONFIGURED_CLASS.findall(ast.unparse(statement)):
+            names.add(name)
+            files += _files_of({module}, sources)
+        for other in files:
             pending += [
                 (other, each)
                 for each in parse(sources[other]).body
@@ -173,6 +185,10 @@ def _imported_files(
                 if _bound(alias) in names:
                     path = f"{getattr(node, 'module', '')}.{alias.name}"
                     modules.update(path.split(".")[-2:])
+    return _files_of(modules, files)
+
+
+def _files_of(modules: set[str], files: Collection[Path]) -> list[Path]:
     return [
         file
         for file in files
@@ -190,6 +206,20 @@ def _is_runner(statement: ast.stmt) -> bool:
     )
 
 
+def is_main_guard(statement: ast.stmt) -> bool:
+    return isinstance(statement, ast.If) and "__name__" in words(statement.test)
+
+
+def local_names(tree: ast.AST) -> set[str]:
+    """Returns the variables, parameters and definitions in the code."""
+    names: set[str] = set()
+    for node in ast.walk(tree):
+        match node:
+            case ast.Name(name, ast.Store()) | ast.arg(name) | ast.FunctionDef(name):
+                names.add(name)
+    return names
+
+
 def defined_names(statement: ast.stmt) -> list[str]:
     match statement:
         case ast.FunctionDef() | ast.AsyncFunctionDef() | ast.ClassDef():
@@ -199,6 +229,11 @@ def defined_names(statement: ast.stmt) -> list[str]:
         case ast.AnnAssign(target=target):
             return list(words(target))
     return []
+
+
+def last_name(node: ast.expr) -> str:
+    """Returns `b` for `a.b`, and the code of any other expression."""
+    return node.attr if isinstance(node, ast.Attribute) else ast.unparse(node)
 
 
 def words(tree: ast.AST) -> set[str]:

@@ -9,47 +9,36 @@ import sys
 from collections.abc import Iterator
 from pathlib import Path
 
-from . import server_redaction
+from . import server_redaction, server_state
 from .errors import BuildError
 from .files import is_readable_file, read_text
-from .server_code import ServerCode, Statements, defined_names, parse, words
-from .server_setup import SERVER_WORK, project_names, starts_work
+from .server_code import ENTRY, ServerCode, Statements, last_name, parse
 
-_ENTRY = Path("module.py")
+# `module init` writes this line into the module.py that it generates.
+_INFERRED = "# Inferred by function-wasm."
 _USES_FLAGS = (
     "the gRPC server passes its flags to the function, and the module uses their "
     "defaults. If your Deployment sets one, pass that value in module.py."
 )
-# Names of parameters and functions that do not change a response.
-_DIAGNOSTICS = re.compile(
-    r"(?:^|_)(?:log|logger|logging|log_?(?:level|format)|debug|verbose|tracer)$"
-    r"|^(?:level|print|echo|secho|exit|warn)$|tracing|telemetry|otel|sentry",
-    re.IGNORECASE,
-)
-# Libraries and methods that only set up the server's process or its log.
-_PROCESS_SETUP = re.compile(
-    r"atexit|faulthandler|grpc|logs|signal|stderr|stdout|structlog|uvloop|warnings"
-    r"|addHandler|setFormatter|setLevel"
-)
+# Parameters that do not change a response.
+_DIAGNOSTICS = re.compile(r"_?(?:log(?:ger|_?level|_?format)?|debug|verbose|tracer)")
 _DEFINES_FLAG = re.compile(r"[\w.]*\b(?:add_argument|option)\((?:'-\w', )?'--([\w-]+)")
 # With another option, such as `envvar` or `required`, a flag may not have its default.
 _PLAIN_OPTIONS = frozenset(
     "action choices default help is_flag metavar show_default type".split()
 )
-_SETS_VARIABLE = re.compile(r"(?:os\.)?environ(?:\[|\.setdefault\()('\w+')")
-_FUNCTIONS = (ast.AsyncFunctionDef, ast.FunctionDef)
-_SIMPLE = (ast.AnnAssign, ast.Assign, ast.AugAssign, ast.Expr)
 
 
 def refuse(code: ServerCode, entry: Path) -> None:
     """Raises BuildError with each loss. `entry` is module.py, unless it is inferred."""
     server, module = code.of_server(), code.of_module()
+    is_marked = _INFERRED in code.sources.get(ENTRY, "")
     losses = [
-        f"{location}: the gRPC server redacts its log here, but the module does not "
-        "run that code, so it would log those secrets. Repeat it in module.py."
+        f"{location}: the gRPC server redacts its log with this code, but the module "
+        "does not, so it would log those secrets. Install it in module.py."
         for location in server_redaction.lost(code, server, module)
     ]
-    if entry != _ENTRY:
+    if entry != ENTRY or is_marked:
         arguments = list(_lost_arguments(code, server, _flag_defaults(code)))
         for location in _lost_arguments(code, server, flags={}):
             if location not in arguments:
@@ -63,18 +52,23 @@ def refuse(code: ServerCode, entry: Path) -> None:
         losses += [
             f"{location}: the gRPC server prepares the function here, but the module "
             "does not run that code. Repeat it in module.py or in RunFunction."
-            for location in _lost_setup(code, server, module)
+            for location in server_state.lost(code, server, module)
         ]
     if not losses:
         return
     lines = list(dict.fromkeys(losses))
-    if entry != _ENTRY:
+    if entry != ENTRY:
         places = dict.fromkeys(line.partition(": ")[0] for line in lines)
         lines += [
-            f"Complete this file, and save it as {_ENTRY.absolute()}:\n",
+            f"Complete this file, and save it as {ENTRY.absolute()}:\n",
             read_text(entry).rstrip(),
             f"# Repeat what the gRPC server does in {', '.join(places)}.",
         ]
+    elif is_marked:
+        lines.append(
+            f"{ENTRY.absolute()} is checked as an inferred entry point. Complete it, "
+            f"and delete its line `{_INFERRED} …`."
+        )
     raise BuildError("\n".join(lines))
 
 
@@ -86,13 +80,13 @@ def _lost_arguments(
         classes = _runner_classes(code, file)
         for node in ast.walk(statement):
             match node:
-                case ast.Call(func=callee) if _last_name(callee) in classes:
-                    is_lost = _passes_settings(node, classes[_last_name(callee)], flags)
+                case ast.Call(func=callee) if last_name(callee) in classes:
+                    is_lost = _passes_settings(node, classes[last_name(callee)], flags)
                 case ast.Call(func=ast.Attribute(value=owner)):
                     # A class method, such as `from_env`.
-                    is_lost = _last_name(owner) in classes
+                    is_lost = last_name(owner) in classes
                 case ast.ClassDef(bases=bases):
-                    is_lost = any(_last_name(base) in classes for base in bases)
+                    is_lost = any(last_name(base) in classes for base in bases)
                 case _:
                     continue
             if is_lost:
@@ -113,7 +107,7 @@ def _passes_settings(call: ast.Call, runner: ast.stmt, flags: dict[str, str]) ->
     """Whether an argument is required, or is neither its default nor for logging."""
     positional, defaults = _parameters(runner)
     passed = [
-        (positional[index] if index < len(positional) else _last_name(value), value)
+        (positional[index] if index < len(positional) else last_name(value), value)
         for index, value in enumerate(call.args)
     ]
     passed += [(each.arg or "", each.value) for each in call.keywords]
@@ -121,11 +115,16 @@ def _passes_settings(call: ast.Call, runner: ast.stmt, flags: dict[str, str]) ->
         default = defaults.get(name)
         if name in defaults and default is None:
             return True
-        literal = flags.get(_last_name(value), ast.unparse(value))
-        is_default = (
-            isinstance(default, ast.Constant) and ast.unparse(default) == literal
-        )
-        if not is_default and not _DIAGNOSTICS.search(name):
+        key = last_name(value)
+        literal = ast.parse(flags[key], mode="eval").body if key in flags else value
+        if isinstance(default, ast.Name | ast.Attribute):
+            constant = last_name(default)
+            is_default = constant.isupper() and constant == last_name(literal)
+        else:
+            is_default = isinstance(default, ast.Constant) and (
+                ast.unparse(default) == ast.unparse(literal)
+            )
+        if not is_default and not _DIAGNOSTICS.fullmatch(name):
             return True
     return False
 
@@ -169,88 +168,3 @@ def _parameters(runner: ast.stmt) -> tuple[list[str], dict[str, ast.expr | None]
             case ast.AnnAssign(target=ast.Name(name), value=default):
                 fields[name] = default  # Of a dataclass.
     return list(fields), fields
-
-
-def _lost_setup(
-    code: ServerCode, server: Statements, module: Statements
-) -> Iterator[str]:
-    """Yields the location of each statement that changes the project's state."""
-    of_module = "\n".join(map(ast.unparse, module.values()))
-    functions: dict[str, ast.AST] = {
-        node.name: node
-        for statement in (module | server).values()
-        for node in ast.walk(statement)
-        if isinstance(node, _FUNCTIONS)
-    }
-    # Constructors, and the functions that start the server, are checked on their own.
-    ignored = {
-        getattr(each, "name", "") for each in (code.main | code.runners).values()
-    }
-    # The module makes these calls too.
-    ignored.update(re.findall(r"(?<!def )\b(\w+)\(\)", of_module) & functions.keys())
-    main_files = code.main_files()
-    for (file, line), statement in sorted(server.items()):
-        if file not in main_files or (file, line) in module:
-            continue
-        own = project_names(parse(code.sources[file]), code)
-        for (other, _), each in module.items():
-            own.update(defined_names(each) if other == file else [])
-        for node in ast.walk(statement):
-            # A thread has its own denial, which a fallback can accept.
-            if not isinstance(node, _SIMPLE) or starts_work(node):
-                continue
-            if variable := _SETS_VARIABLE.match(ast.unparse(node)):
-                is_lost = variable[1] in of_module
-            else:
-                is_lost = _changes(node, own, functions, ignored)
-            if is_lost:
-                yield f"{file}:{node.lineno}"
-
-
-def _changes(
-    tree: ast.AST, shared: set[str], functions: dict[str, ast.AST], ignored: set[str]
-) -> bool:
-    """Whether the code changes one of these names, or calls one that has an effect."""
-
-    def concerns(target: ast.expr) -> bool:
-        names = re.findall(r"\w+", re.split(r"[\[(]", ast.unparse(target))[0])
-        return any(name in shared for name in names[:1]) and not any(
-            SERVER_WORK.search(name.lower())
-            or _DIAGNOSTICS.search(name)
-            or _PROCESS_SETUP.fullmatch(name)
-            for name in names
-        )
-
-    for node in ast.walk(tree):
-        match node:
-            case ast.Global():
-                return True
-            case ast.Attribute(ctx=ast.Store()) | ast.Subscript(ctx=ast.Store()) if (
-                concerns(node)
-            ):
-                return True
-            # A call whose result is unused, such as `SETTINGS.update(…)`.
-            case ast.Expr(ast.Call(func=callee)) if concerns(callee):
-                if _last_name(callee) not in functions.keys() | ignored:
-                    return True
-            case ast.Call(func=callee) if concerns(callee):
-                name = _last_name(callee)
-                if name in functions and name not in ignored:
-                    called = functions[name]
-                    outer = words(called) - _local_names(called)
-                    if _changes(called, outer, functions, ignored | {name}):
-                        return True
-    return False
-
-
-def _local_names(function: ast.AST) -> set[str]:
-    return {
-        node.id
-        for node in ast.walk(function)
-        if isinstance(node, ast.Name) and isinstance(node.ctx, ast.Store)
-    }
-
-
-def _last_name(node: ast.expr) -> str:
-    """Returns `b` for `a.b`, and the code of any other expression."""
-    return node.attr if isinstance(node, ast.Attribute) else ast.unparse(node)

@@ -5,14 +5,14 @@ import re
 from collections.abc import Iterator
 from pathlib import Path
 
-from .server_code import DEFINITIONS, ServerCode, parse, words
+from .server_code import DEFINITIONS, ServerCode, defined_names, parse, words
 
 _STARTS_WORK = frozenset(
     "Thread Timer add_job call_later call_soon create_task ensure_future "
     "run_in_executor submit".split()
 )
 # The runtime does this work for a module.
-SERVER_WORK = re.compile(
+_SERVER_WORK = re.compile(
     r"(?:^|_)(?:log|logger|logging|health\w*|metrics|serve\w*|shutdown|stop|close)(?:_|$)"
 )
 # Logging setup that can redact, or that the function's own setup builds on, as
@@ -77,7 +77,7 @@ def _skipped_work(code: ServerCode) -> Iterator[tuple[str, ast.stmt]]:
             if any(_creates_runner(each, code) for each in ast.walk(node)):
                 continue
             used = _used_names(node, own) - repeated
-            if used and not any(map(SERVER_WORK.search, used | words(node))):
+            if used and not any(map(_SERVER_WORK.search, used | words(node))):
                 yield f"{file}:{node.lineno}", node
 
 
@@ -132,11 +132,9 @@ def project_names(tree: ast.Module, code: ServerCode) -> set[str]:
     packages = {
         part.removesuffix(".py") for file in code.sources for part in file.parts[:2]
     }
-    names: set[str] = set()
+    names = instance_names(tree, code)
     for node in ast.walk(tree):
         match node:
-            case ast.Assign([ast.Name(name)], value) if _creates_runner(value, code):
-                names.add(name)
             case ast.Import(aliases):
                 for alias in aliases:
                     if (package := alias.name.partition(".")[0]) in packages:
@@ -145,6 +143,18 @@ def project_names(tree: ast.Module, code: ServerCode) -> set[str]:
                 if level or str(module).partition(".")[0] in packages:
                     names.update(alias.asname or alias.name for alias in aliases)
     return names
+
+
+def instance_names(tree: ast.AST, code: ServerCode) -> set[str]:
+    """Returns the variables to which the code assigns a new runner."""
+    return {
+        name
+        for node in ast.walk(tree)
+        if isinstance(node, ast.AnnAssign | ast.Assign)
+        and node.value
+        and _creates_runner(node.value, code)
+        for name in defined_names(node)
+    }
 
 
 def _creates_runner(node: ast.AST, code: ServerCode) -> bool:

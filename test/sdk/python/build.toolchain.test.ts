@@ -79,26 +79,13 @@ describe("sdk/python/build", { timeout: TIMEOUT_MS }, () => {
       );
     });
 
-    it.each([
-      ["serve(fn.Runner(tier=tier))", ["main.py:1"]],
-      ["from fn import Runner as R\r\nserve(R(\r\n  'a#b'))", ["main.py:2"]],
-      ['"""Runner(tier)"""\nserve(Runner(  # Runner(tier)\n))', null],
-    ])(
-      "warns only about dropped constructor arguments in %j",
-      async (main, want) => {
-        const dir = await project({
-          "requirements.txt": "",
-          "fn.py": RUNNER.replace("Runner", "Runner(Service)"),
-          "main.py": main,
-        });
+    it("marks the generated module.py as inferred", async () => {
+      const dir = await converted({ "requirements.txt": "", "fn.py": RUNNER });
 
-        const { output } = await shell(INIT, dir);
-
-        expect(output.match(/\S+(?= passes arguments to Runner)/gu)).toEqual(
-          want,
-        );
-      },
-    );
+      expect(await readFile(join(dir, "module.py"), "utf8")).toMatch(
+        /^# Inferred by function-wasm\. Delete this line /u,
+      );
+    });
 
     it("calls operate in an Upbound embedded function that has no compose", async () => {
       const dir = await converted({

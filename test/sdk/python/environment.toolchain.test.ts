@@ -137,6 +137,8 @@ describe.skipIf(missingPythonTools())("sdk/python/environment", () => {
     }
     await symlink("../.env", join(project, "function/linked.txt"));
     await shell(`${CLI} module init . --lang python`, project);
+    // The server passes a flag to the constructor, so accept the generated file.
+    await shell("sed -i '/^# Inferred by/d' module.py", project);
     await skipBytecodePass(project, ".venv-module");
     const built = await shell("./build", project, { TEAM: "hunter2" });
     expect(built.code, built.output).toBe(0);

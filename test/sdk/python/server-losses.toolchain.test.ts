@@ -5,13 +5,15 @@ import { templateDir } from "../../support/templates.js";
 import { missingTool } from "../../support/tools.js";
 
 const ENTRY = "from function.fn import Runner\nrunner = Runner()\n";
+const INFERRED =
+  "# Inferred by function-wasm. Delete this line once the file repeats the server's setup.\n";
 const FILES = {
   "function/fn.py": `from function import config
 class Runner:
-    def __init__(self, log=None, backups=False, *, debug=False):
+    def __init__(self, log=None, backups=False, *, debug=False, ttl=TTL):
         config.warm_cache()
     def RunFunction(self):
-        return config.SETTINGS, os.getenv("MODE")
+        return config.SETTINGS, config.TIER, config.LOG_BUCKET, os.getenv("MODE")
     def enable(self):
         self.backups = True`,
   "function/config.py": `SETTINGS = {}
@@ -25,6 +27,16 @@ def parse():
     parser = Parser()
     parser.add_argument("--address")
     return parser.parse_args()
+def load_server_config(): SETTINGS.update(read())
+def add_flags(parser): parser.add_argument("--address")
+def fill(target): target["a"] = 1
+def start_telemetry(): trace.set_tracer_provider(Provider())
+def prepared():
+    runner = Runner()
+    runner.backups = True
+    return runner
+class Settings: level = 20; vault_token = ""
+BUILD_INFO = Gauge()
 def create(): return Runner(backups=True)
 def prepare_process(): signal.signal(15, stop); structlog.configure(processors=[])`,
   "function/logs.py": `class Clean(logging.Filter):
@@ -33,10 +45,18 @@ class Json(logging.Formatter):
     """Prints no token of colour."""
     def format(self, record): return dumps(now().replace("+00:00", "Z"))
 def drop(_, __, event): event.pop("token")
-def add_service(_, __, event): event["service"] = "fn"
+def add_service(_, __, event): event["service"] = "function-external-secrets"
+def patch(entry): entry["message"] = entry["message"].replace("hunter2", "***")
+def install(each): handler.addFilter(each)
+class Short(logging.Formatter):
+    def format(self, record): return record.name.replace("function.", "")
+class Other(logging.Filter):
+    def filter(self, record): record.args = ()
 def setup():
     clean = Clean()
     handler.addFilter(clean)`,
+  "function/plugin.py": `from function import config
+config.SETTINGS["backups"] = True`,
   "check.py": `from pathlib import Path
 from wasmfn.builder import errors, server_code, server_losses
 entry = Path("module.py") if Path("module.py").exists() else Path("inferred.txt")
@@ -72,7 +92,7 @@ describe.skipIf(missingTool("python3"))(
       ["fn.Runner(**options)", "main.py:4"],
       ["fn.Runner.from_env()", "main.py:4"],
       ["class Own(fn.Runner): ...", "main.py:4"],
-      ["config.create()", "config.py:12"],
+      ["config.create()", "config.py:22"],
       ["config.load(log=log)", "main.py:4"],
       ["tier = config.load_tier()", "main.py:4"],
       ["config.SETTINGS.update(backups=True)", "main.py:4"],
@@ -81,6 +101,19 @@ describe.skipIf(missingTool("python3"))(
       ['os.environ["MODE"] = "strict"', "main.py:4"],
       ["import function.config as c; c.load()", "main.py:4"],
       ["helper()", "main.py:6"],
+      ["fn.Runner(access_logging=True)", "main.py:4"],
+      ["fn.Runner(otel_sidecar=True)", "main.py:4"],
+      ["fn.Runner(ttl=fn.LONG_TTL)", "main.py:4"],
+      ["config.load_server_config()", "main.py:4"],
+      ['config.LOG_BUCKET = "audit"', "main.py:4"],
+      ["config.fill(config.SETTINGS)", "main.py:4"],
+      ["from function.config import load as init; init()", "main.py:4"],
+      ["runner = config.prepared()", "main.py:4"],
+      ["runner: fn.Runner = fn.Runner(); runner.backups = True", "main.py:4"],
+      ["load_dotenv()", "main.py:4"],
+      ['os.environ.setdefault("AWS_REGION", "hunter2")', "main.py:4"],
+      ['os.environ.update(REGION="eu")', "main.py:4"],
+      ["from function import plugin", "plugin.py:2"],
     ])(
       "fails for `%s` until the printed file is saved",
       async (statement, location) => {
@@ -95,8 +128,26 @@ describe.skipIf(missingTool("python3"))(
       },
     );
 
+    it("checks a generated module.py until its first line is deleted", async () => {
+      const generated = { "module.py": INFERRED + ENTRY };
+      const statement = "fn.Runner(backups=True)";
+
+      expect(await failure(statement, generated)).toMatch(
+        /^function\/main\.py:4: .*\n\S+module\.py is checked as an inferred entry point\..* delete its line/u,
+      );
+      expect(await failure(statement, { "module.py": ENTRY })).toBe("");
+      expect(await failure("fn.Runner()", generated)).toBe("");
+    });
+
     it.each([
       "handler.addFilter(logs.Clean())",
+      "chain = []; chain.append(logs.drop); structlog.configure(processors=chain)",
+      "chain += [logs.drop]; structlog.configure(chain)",
+      "for each in [logs.Clean()]: handler.addFilter(each)",
+      "logs.install(logs.Clean())",
+      "logger.configure(patcher=logs.patch)",
+      'dictConfig({"filters": {"a": {"()": "function.logs.Clean"}}})',
+      'structlog.configure(processors=[lambda _, __, e: e.pop("token")])',
       "logs.setup()",
       "structlog.configure(processors=[logs.drop])",
       "handler.setFormatter(library.RedactingFormatter())",
@@ -109,19 +160,27 @@ describe.skipIf(missingTool("python3"))(
         expect(await failure(statement, files)).toMatch(
           /^function\/\w+\.py:\d+: .* redacts its log/u,
         );
-      expect(
-        await failure(statement, { "module.py": imports + statement }),
-      ).toBe("");
+      const repeated = imports + statement.replaceAll("; ", "\n");
+      expect(await failure(statement, { "module.py": repeated })).toBe("");
     });
 
-    it("fails if module.py repeats the redaction of only one library", async () => {
-      const statement =
-        "logs.setup(); structlog.configure(processors=[logs.drop])";
-      const module = `${ENTRY}from function import logs\nlogs.setup()`;
+    it.each([
+      "structlog.configure(processors=[logs.drop])",
+      "handler.addFilter(logs.Other())",
+    ])("fails if module.py repeats everything but `%s`", async (statement) => {
+      const module = `${ENTRY}from function import config, logs
+logs.setup()
+structlog.configure(wrapper_class=filtering(config.Settings.level))`;
 
-      expect(await failure(statement, { "module.py": module })).toMatch(
-        /^function\/main\.py:4: .*\n$/u,
-      );
+      expect(
+        await failure(`logs.setup(); ${statement}`, { "module.py": module }),
+      ).toMatch(/^function\/logs\.py:\d+: .*\n$/u);
+    });
+
+    it("accepts another redacting filter that module.py defines", async () => {
+      const module = `${ENTRY}def hide(record): record.msg = ""\nhandler.addFilter(hide)`;
+
+      expect(await failure("logs.setup()", { "module.py": module })).toBe("");
     });
 
     it.each([
@@ -132,6 +191,15 @@ describe.skipIf(missingTool("python3"))(
       "structlog.configure(processors=[logs.add_service, JSONRenderer()])",
       "config.banner(); args = config.parse(); tracing.start()",
       "config.warm_cache()",
+      "logging.basicConfig(level=config.Settings.level, handlers=[StreamHandler()])",
+      "structlog.configure(wrapper_class=filtering(config.Settings.level))",
+      'dictConfig({"loggers": {"botocore.credentials": {"level": "WARNING"}}})',
+      "handler.setFormatter(logs.Short())",
+      "fn.Runner(ttl=fn.TTL)",
+      "config.add_flags(parser)",
+      "config.add_FunctionRunnerServiceServicer_to_server(fn.Runner(), server)",
+      "config.start_telemetry()",
+      'from function.config import BUILD_INFO; BUILD_INFO.labels("1").set(1)',
       "config.prepare_process()",
       'os.environ["GRPC_VERBOSITY"] = "none"',
     ])("accepts `%s`", async (statement) => {

@@ -11,7 +11,6 @@ import {
 } from "./conversion.js";
 import { readSourceText } from "./source-text.js";
 import { type NewFile, readTemplate } from "./template.js";
-import { warningText } from "../../common/diagnostics.js";
 
 /** The template's files that turn a function into a module, besides the adapter's sources. */
 const ADDED = /^(?:module\.py$|build$|wasmfn\.yaml$)/u;
@@ -20,10 +19,11 @@ const ADDED = /^(?:module\.py$|build$|wasmfn\.yaml$)/u;
 const SKIPPED = /^(?:tests?|v?env|node_modules|wasmfn|proto|build|dist|out)$/u;
 const IDENTIFIER = /^[A-Za-z_]\w*$/u;
 const SOURCE = /^(?!test_)[A-Za-z_]\w*(?<!_test|_pb2|_pb2_grpc)\.py$/u;
-const COMMENT_OR_STRING =
-  /#[^\n]*|(?<quote>"{3}|'{3}|"|')(?:\\.|[^\\])*?\k<quote>/gsu;
 /** Deep enough for `src/<package>/<subpackage>/fn.py`. */
 const MAX_DEPTH = 3;
+/** The builder checks a module.py that has this line as it checks an inferred entry point. */
+const INFERRED =
+  "# Inferred by function-wasm. Delete this line once the file repeats the server's setup.\n";
 
 /** The runner that Upbound's base image would provide. The build imports the folder as `function`. */
 const embeddedModule = (entry: string): string =>
@@ -68,8 +68,6 @@ export interface PythonFunction {
   readonly entry: string | null;
   /** Where the inferred module.py may be wrong. */
   readonly notes: string[];
-  /** The calls that pass arguments to the runner. Only `module init` needs them: the builder has a more exact check. */
-  readonly argumentWarnings: readonly string[];
   /** The files of the classes that are equally likely to be the function. `entry` uses the first. */
   readonly runnerFiles: readonly string[];
 }
@@ -86,20 +84,17 @@ export async function readPythonFunction(
     name,
     isEmbedded: embedded !== undefined,
     notes,
-    argumentWarnings: [],
     runnerFiles: [],
   };
   if (await exists(join(folder, "module.py"))) return { ...found, entry: null };
   if (embedded !== undefined)
     return { ...found, entry: embeddedModule(embedded) };
-  const { runner, ...details } = await findRunner(folder, notes);
-  return { ...found, ...details, entry: moduleSource(runner) };
+  const { runner, runnerFiles } = await findRunner(folder, notes);
+  return { ...found, runnerFiles, entry: moduleSource(runner) };
 }
 
 async function additions(folder: string): Promise<Additions> {
-  const { name, isEmbedded, entry, notes, argumentWarnings } =
-    await readPythonFunction(folder);
-  notes.push(...argumentWarnings);
+  const { name, isEmbedded, entry, notes } = await readPythonFunction(folder);
   const files: NewFile[] = [];
   const flags = `--venv .venv-module ${isEmbedded ? "--package function " : ""}`;
   const adapt = ({ path, text }: NewFile): string => {
@@ -111,7 +106,8 @@ async function additions(folder: string): Promise<Additions> {
         // The project may have a .venv of its own.
         return text.replace("--venv .venv ", flags);
       case "module.py":
-        return entry ?? text;
+        // An embedded function has no server.
+        return (isEmbedded ? "" : INFERRED) + (entry ?? text);
       default:
         return text;
     }
@@ -182,16 +178,10 @@ async function findRunner(
   folder: string,
   notes: string[],
   followsLinks = false,
-): Promise<{
-  runner: Runner;
-  runnerFiles: string[];
-  argumentWarnings: string[];
-}> {
+): Promise<{ runner: Runner; runnerFiles: string[] }> {
   const runners: Runner[] = [];
-  const sources = new Map<string, string>();
   for (const file of await sourceFiles(folder, "", MAX_DEPTH, followsLinks)) {
     const text = (await readSourceText(join(folder, file))) ?? "";
-    sources.set(file, text);
     for (const block of text.split(/^(?=class |def |async def )/mu)) {
       const name = /^class (?<name>\w+)/u.exec(block)?.groups?.["name"];
       if (name !== undefined && /\bdef RunFunction\(/u.test(block))
@@ -212,33 +202,7 @@ async function findRunner(
     notes.push(
       `${runners.length} classes have a RunFunction method; module.py uses ${runner.name} in ${runner.file}`,
     );
-  return {
-    runner,
-    runnerFiles: likely.map(({ file }) => file),
-    argumentWarnings: [...sources].flatMap(([file, text]) =>
-      droppedArguments(runner, file, text),
-    ),
-  };
-}
-
-/** Returns a warning for each call that passes arguments to the runner's constructor. */
-function droppedArguments(
-  { name }: Runner,
-  file: string,
-  text: string,
-): string[] {
-  const code = text.replaceAll(COMMENT_OR_STRING, (match) =>
-    match.startsWith("#") ? "" : match.replaceAll(/[^\n]/gu, '"'),
-  );
-  const alias = new RegExp(`\\b${name} as (?<alias>\\w+)`, "u").exec(code);
-  const callee = alias?.groups?.["alias"] ?? name;
-  const calls = new RegExp(`(?<!class )\\b${callee}\\((?!\\s*\\))`, "gu");
-  return [...code.matchAll(calls)].map(({ index }) => {
-    const line = code.slice(0, index).split("\n").length;
-    return warningText(
-      `${file}:${line} passes arguments to ${name}, but module.py passes none: add constant arguments there, and read variables in RunFunction`,
-    );
-  });
+  return { runner, runnerFiles: likely.map(({ file }) => file) };
 }
 
 /** The importable source files below `folder/prefix`, relative to `folder` and sorted. */
