@@ -252,7 +252,7 @@ describe.skipIf(missingTool("go"))("a Go module", () => {
     });
 
     it.each([
-      ["read /home/nonroot2/a", {}],
+      ["read /home/nonroot2", {}],
       ["read /etc/a", { HOME: "/", TLS_SERVER_CERTS_DIR: "" }],
     ])("denies `%s` with %j", async (request, env) => {
       expect((await call(request, env)).denied).toMatch(OWN_READ);

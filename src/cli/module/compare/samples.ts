@@ -33,8 +33,6 @@ export interface Sample {
   readonly stepKey?: string | undefined;
   /** Whether the exported XR shows that its pipeline succeeds in the cluster. */
   readonly isSynced?: boolean;
-  /** Whether the XR is an edited copy, such as one from Git, of an export that shows the same. */
-  readonly replacesSynced?: boolean;
   /**
    * Whether the export is what the release starts from, so that a loss or a rejection counts even if
    * both sides have it. The old side is not what the cluster runs if a pull request also edits the

@@ -116,6 +116,21 @@ describe.skipIf(missingTool("go"))("module compare against the export", () => {
         expectReport(await gateWithXr({}), 0, /1 of 1 the same/u);
       });
 
+      it("gives an XR from Git the fields that Crossplane has set in its export", async () => {
+        const rule = { when: "spec.crossplane.resourceRefs", compose: "db" };
+        keepPipeline(
+          moduleStep("db", [{ compose: "db", fields: OTHER_KIND }, rule]),
+        );
+        writeExport({ resources: ["db"] });
+        write("git.yaml", xr("a/shop", {}, { uid: undefined }));
+
+        expectReport(
+          await gateWith(xrdOf({}), "--xrs git.yaml"),
+          0,
+          /1 of 1 the same/u,
+        );
+      });
+
       it("fails if it drops a status field that the module writes", async () => {
         keepPipeline(moduleStep("db", [{ status: { host: "a" } }]));
         writeExport({ resources: [], status: { ...synced(), host: "a" } });

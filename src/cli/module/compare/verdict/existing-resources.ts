@@ -85,13 +85,9 @@ export async function checkLeftBehind(
   compareContext: CompareContext,
 ): Promise<Finding> {
   const { reconcile, sample } = evaluation;
-  const { heldReason, isCreation, isPromoted, pipelines } = sample;
-  const hasBaseline = [
-    sample.isSynced,
-    sample.replacesSynced,
-    isPromoted,
-  ].includes(true);
-  if (pipelines === undefined || isCreation || !hasBaseline) return finding;
+  const { heldReason, isCreation, isPromoted, isSynced, pipelines } = sample;
+  if (pipelines === undefined || isCreation || !(isSynced || isPromoted))
+    return finding;
   const { effects = [] } = finding;
   const planned = new Set(
     effects.filter(isDestructive).map(({ name }) => name),

@@ -83,11 +83,8 @@ export async function pendingSamples(
         step === null ? [] : await pinProblems(step, edited, found.xr, shared);
       [...lacking, ...mismatch].forEach(shared.note);
       noteGaps(inputs, isCreation, shared);
-      const showsSynced = (xr: KubernetesObject | undefined) =>
-        files.observed !== null &&
-        xr !== undefined &&
-        hasTrueCondition(xr, "Synced");
-      const isSynced = showsSynced(inputs.xr);
+      const isSynced =
+        files.observed !== null && hasTrueCondition(inputs.xr, "Synced");
       const sample: PendingSample = {
         name,
         step: label,
@@ -104,7 +101,6 @@ export async function pendingSamples(
         stepKey: `${stepKeyOf(composition, step?.name ?? "")}${isCreation ? " creation" : ""}`,
         isSelected: isSelected(options),
         isSynced,
-        replacesSynced: showsSynced(planned.replaced),
         // The export shows nothing about an XR's first reconcile.
         isBaseline:
           !isCreation &&

@@ -54,8 +54,6 @@ export interface Subject {
   /** The XR of the old side, if there are `xrdEdits`. */
   readonly exported: ExportedXr;
   readonly xrdEdits: readonly FieldEdit[];
-  /** The XR as the cluster stores it, if a later file replaces that export. */
-  readonly replaced: KubernetesObject | undefined;
   readonly composition: KubernetesObject;
 }
 

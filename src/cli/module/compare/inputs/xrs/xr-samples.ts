@@ -24,6 +24,7 @@ import {
 } from "../../../../pipeline/read-xr.js";
 import type { PipelineStep } from "../../pipelines.js";
 import { comparesCompositions, isModule, serverOf } from "../../versions.js";
+import { appliedTo } from "./applied-xr.js";
 import { editedCopies, stepsOf } from "./composition-files.js";
 import { xrdEditsOf } from "./definitions.js";
 import { editProblem } from "./edited-step.js";
@@ -73,17 +74,24 @@ export async function samplesOf(
       `the CEL rules in the XRD of ${type} were not evaluated: check that the existing XRs satisfy a new or changed rule`,
     );
   // The XRD can default or enforce the Composition, so apply the XRD before choosing one.
-  const found = withDefinition(given, files);
+  const isFromGit = replaced !== undefined && storedUid(given.xr.object) === "";
+  const found = withDefinition(
+    isFromGit ? appliedTo(replaced, given) : given,
+    files,
+  );
+  // An XR from Git lacks the deployed XRD's defaults, so both sides get those of the given XRD.
+  const exported = isFromGit ? found : given;
   return [
     ...(mayEditXrd ? checkStoredXr(found, replaced, files.definition) : []),
-    ...(await compositionResults({ name, found, replaced }, given, shared)),
+    ...(await compositionResults(name, exported, found, shared)),
   ];
 }
 
-/** @param given the XR without the defaults and pruning of its XRD */
+/** @param found `given` with the defaults and pruning of its XRD */
 async function compositionResults(
-  { found, name, replaced }: Pick<Subject, "found" | "name" | "replaced">,
+  name: string,
   given: ExportedXr,
+  found: ExportedXr,
   shared: Shared,
 ): Promise<SampleResult[]> {
   const { compareContext, compositions, options } = shared;
@@ -103,7 +111,7 @@ async function compositionResults(
   if (storedUid(exported.xr.object) !== "" && !serves(composition, exported))
     return [unusable(`the XRD moves it to ${namesOf([composition])}`)];
   const xrdEdits = xrdEditsOf(exported, found);
-  const subject = { name, found, composition, exported, replaced, xrdEdits };
+  const subject = { name, found, composition, exported, xrdEdits };
   const isReached = xrdEdits.length > 0 || isSelected(options);
   return shared.untouched.has(composition) && !isReached
     ? await untouchedSamples(shared, (own) => pipelineSamples(subject, own))
