@@ -176,6 +176,9 @@ function trimForWarmUp(request: JsonObject): Omissions {
 
 /** The name of a member of `passwords` or `tokens`. */
 const SECRET_MEMBER = /(?:password|token)s(?:_|$)/iu;
+/** The path of a member that describes a secret, such as `tokens[0].owner` or `tokens.region`. */
+const SECRET_METADATA =
+  /(?:password|token)s(?:\[\d+\]\.(?!(?:value|key)\b)\w+|\.(?:region|zone|location|env|environment|stage|provider|scopes?))(?:\[\d+\])?$/iu;
 
 /** Replaces the fields that look secret with placeholders, and returns their paths. */
 function redactLikelySecrets(request: JsonObject): string[] {
@@ -193,7 +196,7 @@ function redactLikelySecrets(request: JsonObject): string[] {
   const secrets = fields
     .filter(
       (field) =>
-        SECRET_MEMBER.test(field.name) ||
+        (SECRET_MEMBER.test(field.name) && !SECRET_METADATA.test(field.path)) ||
         isClearlySecret([field.name, String(field.value)]),
     )
     .map(({ value }) => String(value))

@@ -176,6 +176,8 @@ describe("module run --save-request", () => {
     const kept = {
       tolerations: [{ key: "spot", effect: "NoSchedule" }],
       tokenExpiry: "1h",
+      environment: "development",
+      region: "eu-central-1",
       credentials: { source: "IRSA" },
     };
     const spec = {
@@ -183,6 +185,15 @@ describe("module run --save-request", () => {
       clientSecret: name,
       passwords: { alice: "hunter2-alice" },
       copy: "hunter2-alice",
+      tokens: [
+        {
+          name: "deploy",
+          environment: kept.environment,
+          value: "hunter2-deploy",
+        },
+      ],
+      otherCopy: "hunter2-deploy",
+      accessTokens: { region: kept.region },
     };
     const { read, run } = await setUp({
       "xr.json": { ...xr, metadata: { ...xr.metadata, name }, spec },
