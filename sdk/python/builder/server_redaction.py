@@ -17,9 +17,9 @@ _LOGGING_CLASS = re.compile(r"(?:Filter|Formatter|Logger|LoggerAdapter)$")
 _USES_RECORD = re.compile(r"\.msg\b|\.getMessage\(|\['message'\] = ")
 _HIDES = r"redact|mask|scrub|saniti[sz]|censor|obfuscat|\*\*\*|xxx"
 _REWRITES = re.compile(
-    rf"(?i){_HIDES}|\.subn?\(|\.replace\((?!'|\w+=)|\.pop\(\w|\bdel \w+\[\w"
-    r"|\.(?:msg|args) = |\[\w+\] = '"
+    rf"(?i){_HIDES}|\.subn?\(|\.replace\((?!'|\w+=)|\.args = |\[\w+\] = '"
 )
+_EDITS = re.compile(r"\.pop\(\w|\bdel \w+\[\w|\.msg = ")
 _SECRET = r"(?:secret|sensitive|token|passw|credential|api_?key|authorization)"
 _SELECTS = re.compile(
     rf"(?i)\.pop\(|\bdel |\.replace\(| in | [=!]= |{_SECRET}\w*(?:'\])? = '"
@@ -120,7 +120,12 @@ def _redacts(code: ServerCode, file: Path, hook: ast.stmt | ast.Lambda) -> bool:
         if each is root or not isinstance(each, ast.ClassDef)
     )
     selects_secrets = re.search(_SECRET, text, re.IGNORECASE) and _SELECTS.search(text)
-    return bool(selects_secrets or _REWRITES.search(text))
+    # An ordinary formatter also drops fields and colours the message.
+    is_plain_formatter = any(
+        ast.unparse(base).endswith("Formatter") for base in getattr(hook, "bases", [])
+    ) and not re.search(rf"(?i){_SECRET}|hid(?:e|den)", text)
+    edits = not is_plain_formatter and _EDITS.search(text)
+    return bool(selects_secrets or edits or _REWRITES.search(text))
 
 
 def _without_prose(code: str) -> str:

@@ -63,9 +63,11 @@ def lost(code: ServerCode, server: Statements, module: Statements) -> Iterator[s
         for node in ast.walk(statement)
         if isinstance(node, ast.Attribute | ast.Name) and isinstance(node.ctx, ast.Load)
     }
+    modules = _qualifiers(code, module)
+    read -= modules
     read.update(*map(defined_names, code.runners.values()))
     read.update(*(instance_names(each, code) for each in server.values()))
-    search = _Search(code, functions)
+    search = _Search(code, functions, modules)
     main_files = code.main_files()
     for (file, line), statement in sorted(server.items()):
         is_main = file in main_files
@@ -90,10 +92,21 @@ def lost(code: ServerCode, server: Statements, module: Statements) -> Iterator[s
                 yield f"{file}:{node.lineno}"
 
 
+def _qualifiers(code: ServerCode, module: Statements) -> set[str]:
+    """Returns the project's modules that the function uses only as in `module.name`."""
+    nodes = [node for each in module.values() for node in ast.walk(each)]
+    owners = {node.value for node in nodes if isinstance(node, ast.Attribute)}
+    names = [node for node in nodes if isinstance(node, ast.Name)]
+    files = {part for file in code.sources for part in file.with_suffix("").parts}
+    qualifiers = files & {last_name(node) for node in owners}
+    return qualifiers - {node.id for node in names if node not in owners}
+
+
 @dataclass(frozen=True)
 class _Search:
     code: ServerCode
     functions: dict[str, ast.AsyncFunctionDef | ast.FunctionDef]
+    modules: set[str]
 
     def changes(
         self, tree: ast.AST, shared: set[str], read: set[str], ignored: frozenset[str]
@@ -102,9 +115,12 @@ class _Search:
 
         def is_state(target: ast.expr) -> bool:
             names = _path(target)
+            # An assignment to `module.name` changes the module itself.
+            is_store = isinstance(getattr(target, "ctx", None), ast.Store)
+            changed = names[-2:] if is_store else names[-1:]
             return (
                 not shared.isdisjoint(names[:1])
-                and not read.isdisjoint(names)
+                and not (read.isdisjoint(names) and self.modules.isdisjoint(changed))
                 and not any(map(_PROCESS.fullmatch, names))
             )
 
@@ -117,9 +133,9 @@ class _Search:
                     if is_state(node):
                         return True
                 # A call whose result is unused, such as `SETTINGS.update(…)`.
-                case ast.Expr(ast.Call(ast.Attribute(owner, name) as callee)):
+                case ast.Expr(ast.Call(ast.Attribute(owner, name))):
                     is_known = name in self.functions or name in ignored
-                    if not is_known and is_state(owner) and is_state(callee):
+                    if not (is_known or _PROCESS.fullmatch(name)) and is_state(owner):
                         return True
                 case ast.Call(callee) if not shared.isdisjoint(_path(callee)[:1]):
                     name = last_name(callee)

@@ -54,7 +54,13 @@ class Other(logging.Filter):
     def filter(self, record): record.args = ()
 def setup():
     clean = Clean()
-    handler.addFilter(clean)`,
+    handler.addFilter(clean)
+class Colour(logging.Formatter):
+    def format(self, record):
+        for key in UNUSED: record.__dict__.pop(key)
+        record.msg = RED + record.msg
+class Safe(logging.Formatter):
+    def format(self, record): record.msg = without_tokens(record.msg)`,
   "function/plugin.py": `from function import config
 config.SETTINGS["backups"] = True`,
   "check.py": `from pathlib import Path
@@ -145,6 +151,7 @@ describe.skipIf(missingTool("python3"))(
       "chain += [logs.drop]; structlog.configure(chain)",
       "for each in [logs.Clean()]: handler.addFilter(each)",
       "logs.install(logs.Clean())",
+      "handler.setFormatter(logs.Safe())",
       "logger.configure(patcher=logs.patch)",
       'dictConfig({"filters": {"a": {"()": "function.logs.Clean"}}})',
       'structlog.configure(processors=[lambda _, __, e: e.pop("token")])',
@@ -195,6 +202,8 @@ structlog.configure(wrapper_class=filtering(config.Settings.level))`;
       "structlog.configure(wrapper_class=filtering(config.Settings.level))",
       'dictConfig({"loggers": {"botocore.credentials": {"level": "WARNING"}}})',
       "handler.setFormatter(logs.Short())",
+      "handler.setFormatter(logs.Colour())",
+      "config.BUILD_INFO.set(1)",
       "fn.Runner(ttl=fn.TTL)",
       "config.add_flags(parser)",
       "config.add_FunctionRunnerServiceServicer_to_server(fn.Runner(), server)",

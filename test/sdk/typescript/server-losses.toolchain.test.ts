@@ -98,6 +98,17 @@ describe("TypeScript build: the server's settings", () => {
     expect(await build(server, 0, INFERRED.replace(/.*\n/u, ""))).toEqual([]);
   });
 
+  it("checks a marked file that has a side-effect import", async () => {
+    const handler = "new Fn().withBackups()";
+    const module = `// Inferred by function-wasm
+      import "./src/settings.ts";
+      import { Fn } from "./src/fn.ts";
+      import { component } from "./wasmfn/component.js";
+      export const run = component(${handler});`;
+
+    expect(await build("serve(new Fn());", 0, module)).toEqual([]);
+  });
+
   it("ignores servers for development and tests, but not one in bin/", async () => {
     const other = "serve(new Fn({ dryRun: true }));";
 

@@ -85,7 +85,9 @@ function inferredEntry(code) {
   const localName = (handler?.callee ?? handler)?.name;
   const statement = nodes.find(
     ({ type, specifiers }) =>
-      type === "ImportDeclaration" && specifiers[0]?.local.name === localName,
+      type === "ImportDeclaration" &&
+      specifiers.length > 0 &&
+      specifiers[0].local.name === localName,
   );
   if (!handler || !statement)
     return { template: code, handlerClass: undefined };

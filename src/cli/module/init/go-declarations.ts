@@ -16,7 +16,8 @@ export interface Declaration {
 }
 
 /** Matches a log call, up to the end of its line. */
-export const LOG_CALL = /\b\w+\.(?:Debug|Error|Fatal|Info|Print|Warn)\w*\(.*/gu;
+export const LOG_CALL =
+  /(?:\b\w+|(?<=\)))\.(?:Debug|Error|Fatal|Info|Print|Warn)\w*\(.*/gu;
 const KINDS = ["func", "type", "var", "const"] as const;
 const DECLARED =
   /^(?:func\s*\((?:\w+\s+)?\*?(?<receiver>\w+)[^)]*\)|func|type|var|const|\t)\s*(?<names>\w+(?:, \w+)*)/u;

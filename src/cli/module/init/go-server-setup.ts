@@ -21,6 +21,9 @@ const SERVER_PACKAGE =
 /** The parts of those packages that can. `UnaryHandler` marks an interceptor of the project's own. */
 const GLOBAL_EFFECT =
   /\b(?:os\.(?:Chdir|Clearenv|Create|Mkdir|MkdirAll|Setenv|Unsetenv|WriteFile)|time\.Local(?=\s*=[^=])|http\.Default(?:Client|Transport)|net\.DefaultResolver|flag\.Set|grpc\.UnaryHandler)\b/u;
+/** Registers a metric or adds fields to a logger, which leaves the arguments unchanged. */
+const TELEMETRY_CALL =
+  /\b(?:prometheus\.(?:Must)?Register|(?:s?log|\w*[lL]ogger)\.With(?:Values)?)\((?:[^()]|\([^()]*\))*\)/gu;
 const LOGGER_NAME = /^(?:log|\w*logger)$/iu;
 
 /** Blanks the methods that only calls run, so that their assignments are not taken for setup. */
@@ -82,7 +85,9 @@ export function droppedSetup(sources: GoSources, type: string): Position[] {
       ...packages.map((name) => memberPattern(name)),
       ...variables.map((name) => usePattern(name)),
     ];
-    const code = declaration.code.replace(LOG_CALL, "");
+    const code = declaration.code
+      .replace(TELEMETRY_CALL, (call) => call.replace(/./gu, ""))
+      .replace(LOG_CALL, "");
     return [
       ...calls.flatMap((pattern) => locate(pattern, declaration)),
       ...values.flatMap((pattern) => locate(pattern, declaration, code)),

@@ -221,6 +221,16 @@ describe("cli/module/build/go-entry", () => {
         "slog.SetDefault(slog.New(slog.NewJSONHandler(os.Stderr, &slog.HandlerOptions{Level: -4, ReplaceAttr: utc})))",
     },
     {
+      name: "registers a metric and adds a field to its logger",
+      setup:
+        'prometheus.MustRegister(calls)\n\tlogger := slog.With("version", version)',
+      rest: 'var calls = newCounter()\nvar version = "dev"\nfunc (f *Function) a() { use(calls, version) }',
+    },
+    {
+      name: "logs through a chained call",
+      setup: 'logger.V(1).Info("proxy", "url", u.Redacted())',
+    },
+    {
       name: "logs",
       setup: 'logger.Info("starting", "url", u.Redacted(), "backups", backups)',
     },
