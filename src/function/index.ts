@@ -35,7 +35,7 @@ export { createRecorder } from "./recording/recorder.js";
 export { redactSecrets } from "./recording/redact.js";
 export {
   COMMAND_LIMITS,
-  MARKER,
+  REDACTED_IN_LOG,
   secretRedactor,
 } from "./secrets/request-secrets.js";
 export { isSecretField, isSecretKind } from "./secrets/secret-fields.js";

@@ -16,6 +16,18 @@ from .server_code import ENTRY, ServerCode, Statements, last_name, parse
 
 # `module init` writes this line into the module.py that it generates.
 _INFERRED = "# Inferred by function-wasm."
+_LOST_REDACTION = (
+    "the gRPC server redacts its log with this code, but the module does not, so it "
+    "would log those secrets. Install it in module.py."
+)
+_LOST_ARGUMENTS = (
+    "the gRPC server creates the function with other settings than the module. Pass "
+    "constant arguments in module.py, and read variables in RunFunction."
+)
+_LOST_SETUP = (
+    "the gRPC server prepares the function here, but the module does not run that "
+    "code. Repeat it in module.py or in RunFunction."
+)
 _USES_FLAGS = (
     "the gRPC server passes its flags to the function, and the module uses their "
     "defaults. If your Deployment sets one, pass that value in module.py."
@@ -33,32 +45,21 @@ def refuse(code: ServerCode, entry: Path) -> None:
     """Raises BuildError with each loss. `entry` is module.py, unless it is inferred."""
     server, module = code.of_server(), code.of_module()
     is_marked = _INFERRED in code.sources.get(ENTRY, "")
-    losses = [
-        f"{location}: the gRPC server redacts its log with this code, but the module "
-        "does not, so it would log those secrets. Install it in module.py."
-        for location in server_redaction.lost(code, server, module)
-    ]
+    redactors = server_redaction.lost(code, server, module)
+    losses = [(location, _LOST_REDACTION) for location in redactors]
     if entry != ENTRY or is_marked:
         arguments = list(_lost_arguments(code, server, _flag_defaults(code)))
         for location in _lost_arguments(code, server, flags={}):
             if location not in arguments:
                 print(f"warning: {location}: {_USES_FLAGS}", file=sys.stderr)
-        losses += [
-            f"{location}: the gRPC server creates the function with other settings "
-            "than the module. Pass constant arguments in module.py, and read "
-            "variables in RunFunction."
-            for location in arguments
-        ]
-        losses += [
-            f"{location}: the gRPC server prepares the function here, but the module "
-            "does not run that code. Repeat it in module.py or in RunFunction."
-            for location in server_state.lost(code, server, module)
-        ]
+        losses += [(location, _LOST_ARGUMENTS) for location in arguments]
+        changes = server_state.lost(code, server, module)
+        losses += [(location, _LOST_SETUP) for location in changes]
     if not losses:
         return
-    lines = list(dict.fromkeys(losses))
+    lines = [f"{location}: {message}" for location, message in dict.fromkeys(losses)]
     if entry != ENTRY:
-        places = dict.fromkeys(line.partition(": ")[0] for line in lines)
+        places = dict.fromkeys(location for location, _ in losses)
         lines += [
             f"Complete this file, and save it as {ENTRY.absolute()}:\n",
             read_text(entry).rstrip(),

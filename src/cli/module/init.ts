@@ -12,9 +12,8 @@ import {
   type Change,
   readContent,
 } from "./init/changes.js";
-import { BUILD_ADVICE } from "./init/conversion.js";
+import { BUILD_ADVICE, IncompleteEntryError } from "./init/conversion.js";
 import { convert, detectLanguage } from "./init/convert.js";
-import { IncompleteEntryError } from "./init/conversion.js";
 import LANGUAGES from "./init/languages.json" with { type: "json" };
 import { manifestNameOf } from "./init/manifest-name.js";
 import { fixForChecks } from "./init/project-checks.js";

@@ -7,7 +7,11 @@ import {
   toBinary,
 } from "@bufbuild/protobuf";
 
-import { isSecretField, MARKER, secretRedactor } from "../../function/index.js";
+import {
+  isSecretField,
+  REDACTED_IN_LOG,
+  secretRedactor,
+} from "../../function/index.js";
 import {
   type RunFunctionRequest,
   RunFunctionRequestSchema,
@@ -52,7 +56,7 @@ export function createOutputRedactor(
     if (Array.isArray(value))
       return value.map((item) => redactValue(item, isSecret));
     if (typeof value === "object") return redactObject(value, isSecret);
-    if (isSecret) return MARKER;
+    if (isSecret) return REDACTED_IN_LOG;
     const redacted = redactText(String(value));
     return redacted === String(value) ? value : redacted;
   }

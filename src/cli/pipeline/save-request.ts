@@ -21,6 +21,7 @@ import {
   isClearlySecret,
   likelySecretFields,
 } from "../common/likely-secrets.js";
+import { valueAt } from "../crossplane/overrides.js";
 import { FileError } from "../files/error.js";
 import { objectOrEmpty } from "../files/objects/fields.js";
 import {
@@ -183,12 +184,9 @@ const SECRET_METADATA =
 /** Replaces the fields that look secret with placeholders, and returns their paths. */
 function redactLikelySecrets(request: JsonObject): string[] {
   const fields = likelySecretFields(request);
-  const { name, namespace } = [
-    "observed",
-    "composite",
-    "resource",
-    "metadata",
-  ].reduce((object, field) => objectOrEmpty(object[field]), request);
+  const { name, namespace } = objectOrEmpty(
+    valueAt(request, ["observed", "composite", "resource", "metadata"]),
+  );
   // A placeholder keeps the field's type, so that the function can still decode the request.
   for (const { replace, value } of fields)
     replace(typeof value === "number" ? 0 : REDACTED_MARKER);

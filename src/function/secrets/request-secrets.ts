@@ -22,8 +22,8 @@ import {
  */
 const QUOTED =
   /"(?:[^"\\]|\\.)*"|(?<= with labels )(?:[^"\\]|\\.)*(?= (?:in namespace |\(requirements\.\w+\[)")/gu;
-export const MARKER = "(redacted)";
-const REDACTED = `"${MARKER}"`;
+export const REDACTED_IN_LOG = "(redacted)";
+const REDACTED = `"${REDACTED_IN_LOG}"`;
 const WITHHELD = "(withheld)";
 
 /** Beyond these limits, the whole text is withheld. */
@@ -88,7 +88,7 @@ export function runSecretsOf(
   const index = (prefixesOnly: boolean) =>
     limitedMatcher(find().filter(isRedacted), limits, {
       findsLoggedForms: true,
-      lineMarker: MARKER,
+      lineMarker: REDACTED_IN_LOG,
       prefixesOnly,
     });
   // Nearly every text has no secret, and a full index takes milliseconds.

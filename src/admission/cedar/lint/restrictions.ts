@@ -26,7 +26,7 @@ export function restrictionProblem(
   const inertExceptions = rulesWithInertException(cedar, policy);
   const typeProblem = (rule: PolicyJson, position: number) => {
     if (policy.inert.has(position))
-      return restrictsWith(rule, 1)
+      return restrictsWith(rule, "applies")
         ? `it never matches: ${INERT_REMEDY}`
         : null;
     return inertExceptions.has(position)
@@ -54,7 +54,7 @@ function scopeProblem(rule: PolicyJson, layer: PolicyLayer): string | null {
     layer === "operator" &&
     rule.effect === "permit" &&
     actions.join() === "pullModule" &&
-    [...termsOf(rule)].some(({ polarity }) => polarity !== 1);
+    [...termsOf(rule)].some(({ polarity }) => polarity !== "applies");
   return hasIgnoredException
     ? "the operator policy ignores a permit for pullModule, so its exception restricts nothing: write a forbid"
     : null;
@@ -64,7 +64,7 @@ function termProblem(rule: PolicyJson, layer: PolicyLayer): string | null {
   for (const term of termsOf(rule)) {
     if (term.restricts)
       for (const problem of unmatchableLiterals(term)) return problem;
-    if (term.polarity !== 1 || !isForEveryAction(rule)) continue;
+    if (term.polarity !== "applies" || !isForEveryAction(rule)) continue;
     for (const { type, id } of entitiesIn(term.rule)) {
       if (type !== "Action" || !restrictsAction(rule, id)) continue;
       if (!evaluates(layer, id)) return layerProblem(id);
@@ -98,7 +98,8 @@ function rulesWithInertException(
   const exceptions: Record<string, string> = {};
   for (const [position, rule] of rules.entries()) {
     const kinds = rule.conditions.map(({ kind }) => kind);
-    if (!kinds.includes("unless") || !restrictsWith(rule, -1)) continue;
+    if (!kinds.includes("unless") || !restrictsWith(rule, "exception"))
+      continue;
     const { head, bodies } = splitConditions(ruleTexts[position] ?? "");
     const scope = `${head}{ ${String(kinds[0] === "when")} }`;
     for (const [at, body] of bodies.slice(0, maxCheckedConditions).entries())

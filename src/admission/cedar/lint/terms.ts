@@ -13,8 +13,14 @@ export interface Term {
   readonly restricts: boolean;
 }
 
-/** 1 = a match makes the rule apply; -1 = a match is an exception; 0 = it can be either. */
-type Polarity = -1 | 0 | 1;
+/** Whether a match makes the rule apply, is an exception to it, or can be either. */
+type Polarity = "applies" | "exception" | "either";
+
+const NEGATED = {
+  applies: "exception",
+  exception: "applies",
+  either: "either",
+} as const satisfies Record<Polarity, Polarity>;
 
 /** The operators that combine tests, in Cedar's JSON format. */
 interface Connectives {
@@ -37,8 +43,8 @@ export function restrictsAction(
 
 /** Whether a term of this polarity can allow less, for any of the rule's actions. */
 export function restrictsWith(rule: PolicyJson, polarity: Polarity): boolean {
-  if (polarity === 0) return true;
-  const applies = polarity === 1;
+  if (polarity === "either") return true;
+  const applies = polarity === "applies";
   // A rule for every action does not apply to `requireSignature`.
   if (isForEveryAction(rule)) return (rule.effect === "forbid") === applies;
   return actionsNamedBy(rule).some(
@@ -48,22 +54,30 @@ export function restrictsWith(rule: PolicyJson, polarity: Polarity): boolean {
 
 /** Yields a rule's terms in text order. */
 export function* termsOf(rule: PolicyJson): Generator<Term> {
-  const restricts = restrictsWith(rule, 1);
-  const exceptionRestricts = restrictsWith(rule, -1);
-  yield { rule: { ...rule, conditions: [] }, polarity: 1, restricts };
+  const restricts: Record<Polarity, boolean> = {
+    applies: restrictsWith(rule, "applies"),
+    exception: restrictsWith(rule, "exception"),
+    either: restrictsWith(rule, "either"),
+  };
+  yield {
+    rule: { ...rule, conditions: [] },
+    polarity: "applies",
+    restricts: restricts.applies,
+  };
   const unscoped = {
     ...rule,
     principal: UNCONSTRAINED,
     resource: UNCONSTRAINED,
   };
-  for (const { kind, body } of rule.conditions)
-    for (const [test, polarity] of testsIn(body, kind === "when" ? 1 : -1))
+  for (const { kind, body } of rule.conditions) {
+    const outer = kind === "when" ? "applies" : "exception";
+    for (const [test, polarity] of testsIn(body, outer))
       yield {
         rule: { ...unscoped, conditions: [{ kind: "when", body: test }] },
         polarity,
-        restricts:
-          polarity === 0 || (polarity === 1 ? restricts : exceptionRestricts),
+        restricts: restricts[polarity],
       };
+  }
 }
 
 /** Iterative, because a long `||` chain is a deep tree. */
@@ -71,7 +85,7 @@ function* testsIn(body: Expr, outer: Polarity): Generator<[Expr, Polarity]> {
   const unread: [Expr, Polarity][] = [[body, outer]];
   for (let next = unread.pop(); next; next = unread.pop()) {
     const [expr, polarity] = next;
-    const negated = -polarity as Polarity;
+    const negated = NEGATED[polarity];
     const operators = expr as Connectives;
     const { "!": not, "if-then-else": choice } = operators;
     const pair = operators["&&"] ?? operators["||"];
@@ -81,9 +95,9 @@ function* testsIn(body: Expr, outer: Polarity): Generator<[Expr, Polarity]> {
       unread.push(
         [choice.else, polarity],
         [choice.then, polarity],
-        [choice.if, 0],
+        [choice.if, "either"],
       );
-    else if (hasNestedTest(expr)) yield [expr, 0];
+    else if (hasNestedTest(expr)) yield [expr, "either"];
     else yield [expr, "!=" in expr ? negated : polarity];
   }
 }

@@ -7,23 +7,10 @@ import type { PolicyJson } from "@cedar-policy/cedar-wasm";
 import { escaped, quoted } from "../../../common/errors.js";
 import { egressMethods } from "../../manifest/manifest.js";
 import { type Entity, entitiesIn, hostProblem } from "../literals.js";
+import type { Expression, Operands } from "../rules/expression.js";
 import { objectsIn } from "../rules/rule-parts.js";
 import { groupRemedy, kindRemedy } from "./kinds.js";
 import type { Term } from "./terms.js";
-
-/** The parts of an expression in Cedar's JSON format that the checks read. */
-interface Expression {
-  readonly Var?: string;
-  readonly Value?: unknown;
-  readonly Set?: readonly Expression[];
-  readonly "."?: { readonly left: Expression; readonly attr: string };
-  readonly like?: {
-    readonly left: Expression;
-    readonly pattern: readonly ("Wildcard" | { readonly Literal: string })[];
-  };
-}
-
-type Operands = Readonly<Record<"left" | "right", Expression>>;
 
 /** Returns the remedy for a value that an attribute cannot have; otherwise null. */
 type Check = (value: string) => string | null;

@@ -13,32 +13,9 @@ import type { PolicyJson } from "@cedar-policy/cedar-wasm";
 
 import type { Cedar } from "../cedar.js";
 import { normalizePath, sentRequestUid } from "../sent-request.js";
+import type { Expression, Operands, Pattern } from "./expression.js";
 import { jsonOf, objectsIn } from "./rule-parts.js";
 import { actionsNamedBy, inTextOrder, isForEveryAction } from "./structure.js";
-
-/** The parts of an expression in Cedar's JSON format that are read or written here. */
-interface Expression {
-  readonly Var?: string;
-  readonly Value?: unknown;
-  readonly Set?: readonly Expression[];
-  readonly "."?: { readonly left: Expression; readonly attr: string };
-  readonly "!"?: { readonly arg: Expression };
-  readonly "&&"?: Operands;
-  readonly "||"?: Operands;
-  readonly "=="?: Operands;
-  readonly "!="?: Operands;
-  readonly contains?: Operands;
-  readonly containsAll?: Operands;
-  readonly containsAny?: Operands;
-  readonly like?: { readonly left: Expression; readonly pattern: Pattern };
-  readonly "if-then-else"?: Readonly<
-    Record<"if" | "then" | "else", Expression>
-  >;
-}
-
-type Operands = Readonly<Record<"left" | "right", Expression>>;
-
-type Pattern = readonly ("Wildcard" | { readonly Literal: string })[];
 
 /**
  * Selects the rules that evaluate a sent request, keyed by their Cedar IDs: the `forbid` rules that
