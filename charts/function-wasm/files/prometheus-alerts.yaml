@@ -193,11 +193,8 @@ groups:
           description: "Calls have been refused for 15 minutes ({{ $labels.reason }}). The log names the tenant."
           runbook: docs/metrics.md#functionwasmtenantthrottled
 
-      # An older runtime exports only the second counter.
       - alert: FunctionWasmTagsUnanswered
-        expr: |
-          sum by (job) (rate(function_wasm_registry_fallbacks_total{job=~".+"}[10m])) > 0
-            or sum by (job) (rate(function_wasm_module_tag_resolutions_total{job=~".+",source="pointer"}[10m])) > 0
+        expr: sum by (job) (rate(function_wasm_registry_fallbacks_total{job=~".+"}[10m])) > 0
         for: 30m
         labels:
           severity: warning

@@ -65,8 +65,7 @@ const healthy: Series = {
   'function_wasm_module_memory_denials_total{job="fn",reason="limit"}': `0+5x${MINUTES}`,
   'function_wasm_module_memory_denials_total{job="fn",reason="pool"}': `3x${MINUTES}`,
   'function_wasm_throttled_total{job="fn",reason="slow-load"}': `3x${MINUTES}`,
-  'function_wasm_module_tag_resolutions_total{job="fn",source="registry"}': `0+5x${MINUTES}`,
-  'function_wasm_module_tag_resolutions_total{job="fn",source="pointer"}': `3x${MINUTES}`,
+  'function_wasm_registry_fallbacks_total{job="fn",cached="last-digest"}': `3x${MINUTES}`,
   'function_wasm_module_cache_events_total{job="fn",cache="blob",event="hit"}': `0+5x${MINUTES}`,
   'function_wasm_module_cache_events_total{job="fn",cache="blob",event="stale"}': `3x${MINUTES}`,
   'function_wasm_policy_last_reload_successful{job="fn",instance="a"}': `1x${MINUTES}`,
@@ -196,7 +195,7 @@ const firings: readonly Firing[] = [
   {
     alert: "FunctionWasmTagsUnanswered",
     series: {
-      'function_wasm_module_tag_resolutions_total{job="fn",source="pointer"}': `0+1x${MINUTES}`,
+      'function_wasm_registry_fallbacks_total{job="fn",cached="last-digest"}': `0+1x${MINUTES}`,
     },
     at: "31m",
     labels: { severity: "warning", job: "fn" },
