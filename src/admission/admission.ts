@@ -219,7 +219,7 @@ export interface Admission {
    */
   responsePolicy(
     request: ResponsePolicyRequest,
-    logger: Logger,
+    logger: Pick<Logger, "debug">,
     scope?: RequestScope,
   ): ResponsePolicy | null;
   /** Lists the manifest declarations that a policy layer would refuse, one line each. */

@@ -320,15 +320,22 @@ async function runInSandbox(
   };
   tenantCall?.enqueue(digest);
   const caching = step.input.responseCache;
-  const response = await (caching && responseCache
-    ? responseCache.run(lease, runRequest, scope, {
-        maxAgeMs: caching.maxAgeMs,
-        grants,
-        xr: describeXr(xr) ?? "",
-        tag: request.tag,
-        onOutcome: (used) => trace?.setResponseCacheOutcome(used),
-      })
-    : engine.run(lease, runRequest, scope));
+  let response: Uint8Array;
+  try {
+    response = await (caching && responseCache
+      ? responseCache.run(lease, runRequest, scope, {
+          maxAgeMs: caching.maxAgeMs,
+          grants,
+          xr: describeXr(xr) ?? "",
+          tag: request.tag,
+          onOutcome: (used) => trace?.setResponseCacheOutcome(used),
+        })
+      : engine.run(lease, runRequest, scope));
+  } catch (thrown) {
+    // The error's stack refers to the index, and the call may now wait for optimized code.
+    dropIndex();
+    throw thrown;
+  }
   trace?.begin("answer");
   return {
     response,
@@ -362,21 +369,36 @@ async function checkResponse(
   { dropIndex, logger, response: bytes }: FinishedRun,
   isFatal: boolean,
 ): Promise<void> {
-  const policy = openResponsePolicy(moduleCall, logger);
+  const lines: Parameters<Logger["debug"]>[] = [];
+  const policy = openResponsePolicy(moduleCall, {
+    debug: (...line) => lines.push(line),
+  });
   if (policy === null) return;
   const { call, found } = moduleCall;
-  // The check may wait for long, and is not charged for the index.
+  // The check may wait for long, and is not charged for the index. Redacting a line builds the index
+  // again, so the decisions are logged afterwards.
   dropIndex();
-  await enforceResponsePolicy(
-    { bytes, isFatal, request: call.request, module: found.module.description },
-    policy,
-  );
+  try {
+    await enforceResponsePolicy(
+      {
+        bytes,
+        isFatal,
+        request: call.request,
+        module: found.module.description,
+      },
+      policy,
+    );
+  } finally {
+    for (const line of lines) logger.debug(...line);
+    // The refusal of a throttled tenant waits too.
+    dropIndex();
+  }
 }
 
 /** Returns `null` if no policy applies to the response. */
 function openResponsePolicy(
   { call, chosen, found, options }: ModuleCall,
-  logger = call.logger,
+  logger: Pick<Logger, "debug"> = call.logger,
 ): ResponsePolicy | null {
   return options.admission.responsePolicy(
     {

@@ -1,4 +1,10 @@
-import type { DialRules, Logger, RequestScope } from "../../common/ports.js";
+import type {
+  DialRules,
+  LogFields,
+  Logger,
+  PolicyDecision,
+  RequestScope,
+} from "../../common/ports.js";
 import type { ActionName, AuthorizationRequest } from "../cedar/actions.js";
 import type {
   CompiledPolicy,
@@ -21,18 +27,37 @@ export interface Layer {
 /** The dependencies of a policy evaluation. */
 export interface EvaluationContext {
   readonly engine: PolicyEngine;
-  readonly logger: Logger;
+  readonly logger: Pick<Logger, "debug">;
   /** The function request that waits for the decision; null = no deadline. */
   readonly scope: RequestScope | null;
 }
 
-/** Binds a policy to a principal. Logs each decision and its deciding rules at debug level. */
+/** A layer logs this many permitted requests, and as many denied ones. One call can have thousands. */
+const MAX_LOGGED_DECISIONS = 32;
+const MAX_LOGGED_REQUEST_CHARS = 2_048;
+
+/** Binds a policy to a principal. Logs its first decisions and their deciding rules at debug level. */
 export function createLayer(
   name: "composition" | "operator",
   policy: CompiledPolicy,
   principal: Principal,
   { engine, logger, scope }: EvaluationContext,
 ): Layer {
+  const counts = { permitted: 0, denied: 0 };
+  function log(decision: PolicyDecision): void {
+    const { allowed, request } = decision;
+    const count = ++counts[allowed ? "permitted" : "denied"];
+    if (count <= MAX_LOGGED_DECISIONS)
+      logger.debug(
+        { ...decision, request: withoutLongValues(request) },
+        "policy decision",
+      );
+    else if (count === MAX_LOGGED_DECISIONS + 1)
+      logger.debug(
+        { layer: name, allowed },
+        "further policy decisions omitted",
+      );
+  }
   return {
     async permits(request, mode) {
       const { allowed, rules } = await engine.decide(
@@ -46,7 +71,7 @@ export function createLayer(
       const shown =
         "sent" in request ? { ...request, sent: undefined } : request;
       const decision = { layer: name, request: shown, allowed, rules };
-      logger.debug(decision, "policy decision");
+      log(decision);
       scope?.observer?.policyEvaluated(decision);
       return allowed;
     },
@@ -66,4 +91,23 @@ export function modeOf(
 ): DecisionMode | null {
   if (scopedActions.has(action)) return "allow-list";
   return action in responseRules.denyLists ? "deny-list" : null;
+}
+
+/** Replaces each value that does not fit into the line. Truncating it could hide a secret from redaction. */
+function withoutLongValues(request: LogFields): LogFields {
+  let charsLeft = MAX_LOGGED_REQUEST_CHARS;
+  const logged = { ...request };
+  for (const name in request) {
+    const chars = charsOf(request[name]);
+    if (chars > charsLeft) logged[name] = "(too long to log)";
+    else charsLeft -= chars;
+  }
+  return logged;
+}
+
+/** The length of the strings in a value, with their quotes and commas. */
+function charsOf(value: unknown): number {
+  if (typeof value === "string") return value.length + 3;
+  if (!Array.isArray(value)) return 0;
+  return value.reduce((sum: number, item) => sum + charsOf(item), 0);
 }

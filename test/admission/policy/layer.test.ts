@@ -55,6 +55,33 @@ describe("admission/policy/layer", () => {
     );
   });
 
+  it("logs its first 32 permitted and 32 denied requests, without values that are too long", async () => {
+    const { logger, lines } = recordingLogger();
+    const results = Array.from({ length: 200 }, (_, at) => at < 100);
+    const engine = fakePolicyEngine(() =>
+      Promise.resolve({ allowed: results.shift(), rules: [] }),
+    );
+    const policy = compiledPolicy("permit …", ["setEnv"]);
+    const context = { engine, logger, scope: null };
+    const layer = createLayer("operator", policy, principal, context);
+    const long = { action: "setEnv", keys: Array(1_000).fill("") };
+
+    while (results.length > 0) await layer.permits(long);
+
+    expect(
+      lines.map(({ fields, message }) => [message, fields.allowed]),
+    ).toEqual(
+      [true, false].flatMap((allowed) => [
+        ...Array(32).fill(["policy decision", allowed]),
+        ["further policy decisions omitted", allowed],
+      ]),
+    );
+    expect(lines[0].fields.request).toEqual({
+      action: "setEnv",
+      keys: "(too long to log)",
+    });
+  });
+
   it("reports which actions its policy names", () => {
     const policy = compiledPolicy("permit …", ["setEnv"]);
     const { logger } = recordingLogger();
