@@ -79,7 +79,8 @@ const isRecorded = ({ name }: Selector) => recorded.includes(name);
 const targetLabels = ["job", "instance", "pod", "namespace"];
 
 /** The series that a scraper adds for each target. */
-const isFromScraper = ({ name }: Selector) => name === "up";
+const isFromScraper = ({ name }: Selector) =>
+  ["up", "scrape_duration_seconds"].includes(name);
 
 /** These are usually final before the first scrape, so their rate() is always 0. */
 const startupCounters = [

@@ -79,7 +79,8 @@ const healthy: Series = {
 
 /**
  * The series of one pod. Each character is a minute: a letter names the process that was scraped, `.`
- * is a failed scrape, and a space means that the pod does not exist.
+ * is a refused connection, `-` is a scrape that timed out, and a space means that the pod does not
+ * exist.
  */
 function pod(instance: string, timeline: string, job = "fn"): Series {
   const labels = `{job="${job}",instance="${instance}"}`;
@@ -87,9 +88,12 @@ function pod(instance: string, timeline: string, job = "fn"): Series {
     [...timeline, " "].map((minute) => valueOf(minute) ?? "stale").join(" ");
   const ifScraped = (valueOf: (process: string) => number) =>
     samples((minute) => (/\w/u.test(minute) ? valueOf(minute) : undefined));
+  const ifPresent = (valueOf: (minute: string) => number) =>
+    samples((minute) => (minute === " " ? undefined : valueOf(minute)));
   return {
-    [`up${labels}`]: samples((minute) =>
-      minute === " " ? undefined : Number(minute !== "."),
+    [`up${labels}`]: ifPresent((minute) => Number(/\w/u.test(minute))),
+    [`scrape_duration_seconds${labels}`]: ifPresent((minute) =>
+      minute === "-" ? 10 : 0.01,
     ),
     [`process_start_time_seconds${labels}`]: ifScraped((process) =>
       process.charCodeAt(0),
@@ -396,14 +400,15 @@ describe.skipIf(missingTool("promtool"))("promtool", () => {
   describe("FunctionWasmPodsRestart", () => {
     const steady = (minutes: number, process = "a") => process.repeat(minutes);
     const down = (minutes: number) => ".".repeat(minutes);
+    const unreachable = (minutes: number) => "-".repeat(minutes);
     const absent = (minutes: number) => " ".repeat(minutes);
 
     /**
-     * Expects the alert to fire in this range of the first 90 minutes, by default never. The minutes at
-     * its edges are not checked, because Prometheus 3 omits the first sample of a range.
+     * Expects the alert to fire in this range of the first `length` minutes, by default never. The
+     * minutes at its edges are not checked, because Prometheus 3 omits the first sample of a range.
      */
-    function expectFiring(series: Series, [from, to] = [-2, -2]) {
-      const minutes = Array.from({ length: 90 }, (_, at) => at).filter(
+    function expectFiring(series: Series, [from, to] = [-2, -2], length = 90) {
+      const minutes = Array.from({ length }, (_, at) => at).filter(
         (minute) => Math.abs(minute - from) > 1 && minute !== to,
       );
       const alert = {
@@ -432,10 +437,56 @@ describe.skipIf(missingTool("promtool"))("promtool", () => {
       expectFiring(pod("a", steady(20) + rarely + down(1)), [36, 89]);
     });
 
-    it("fires for a new pod that is never scraped, beside a healthy one", () => {
+    it.each([
+      {
+        name: "is in a long back-off",
+        timeline: steady(20) + down(70),
+        from: 36,
+      },
+      {
+        name: "is new and never starts",
+        timeline: absent(20) + down(70),
+        from: 40,
+      },
+      {
+        name: "is new and never responds",
+        timeline: absent(20) + unreachable(70),
+        from: 40,
+      },
+      {
+        name: "hangs after each restart",
+        timeline: [steady(20), "b", "c", "d", ""].join(unreachable(22)),
+        from: 47,
+      },
+    ])(
+      "fires for a pod that $name, beside a healthy one",
+      ({ timeline, from }) => {
+        expectFiring({ ...pod("a", steady(90)), ...pod("b", timeline) }, [
+          from,
+          89,
+        ]);
+      },
+    );
+
+    it.each([
+      { name: "another replica", timeline: steady(200) },
+      { name: "its replacement", timeline: absent(26) + down(2) + steady(172) },
+    ])(
+      "ignores the pod of a dead node for hours while $name serves",
+      ({ timeline }) => {
+        const dead = pod("a", steady(20) + unreachable(180));
+
+        expectFiring({ ...dead, ...pod("b", timeline) }, undefined, 200);
+      },
+    );
+
+    it("fires for the pod of a dead node if only another program's pod serves", () => {
       expectFiring(
-        { ...pod("a", steady(90)), ...pod("b", absent(20) + down(70)) },
-        [40, 89],
+        {
+          ...pod("a", steady(20) + unreachable(70)),
+          ...pod("b", steady(90), "other"),
+        },
+        [36, 89],
       );
     });
 
