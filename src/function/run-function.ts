@@ -49,12 +49,14 @@ export function createRunFunction(options: RunFunctionOptions): RunFunction {
     options;
   const readStep = createInputCache((input) => admission.readInput(input));
   const warnings = createStepWarnings(admission);
+  let startedCalls = 0;
   return async (bytes, caller) => {
     const state: RequestState = {
       startedAtMs: clock.monotonicMs(),
       logger: options.logger,
       logFields: () => caller.logFields,
     };
+    let callNumber: number | undefined;
     let leaveShare: (() => void) | undefined;
     try {
       const request = scanRequest(bytes);
@@ -62,8 +64,10 @@ export function createRunFunction(options: RunFunctionOptions): RunFunction {
       const xr = readComposite(request);
       state.logFields = requestFields(request, xr);
       state.logger = state.logger.child(state.logFields);
-      // If this call stops the process, the log shows its XR.
-      state.logger.debug({}, "call started");
+      // If the process dies, the log shows which calls were open. A retry has the same tag and XR, so
+      // only the number pairs this line with `call ended`.
+      callNumber = ++startedCalls;
+      state.logger.debug({ call: callNumber }, "call started");
       if (explainer?.shouldExplain(request, xr))
         state.trace = new RequestTrace(clock);
 
@@ -119,6 +123,8 @@ export function createRunFunction(options: RunFunctionOptions): RunFunction {
     } catch (thrown) {
       return await handleFailure(thrown, state, caller, options);
     } finally {
+      if (callNumber !== undefined)
+        state.logger.debug({ call: callNumber }, "call ended");
       leaveShare?.();
       state.demand?.end(clock.monotonicMs());
     }

@@ -57,7 +57,7 @@ describe("function/run-function log", () => {
     expect(first).toEqual({
       level: "debug",
       message: "call started",
-      fields: { tag: "a-tag", xr: "XBucket/default/my-bucket" },
+      fields: { tag: "a-tag", xr: "XBucket/default/my-bucket", call: 1 },
     });
   });
 
