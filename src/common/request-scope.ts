@@ -141,6 +141,24 @@ export function awaitInScope<T>(
   });
 }
 
+/** Waits for `work`, or rejects with the signal's reason as soon as it is aborted. */
+export async function unlessAborted<T>(
+  work: Promise<T>,
+  signal: AbortSignal,
+): Promise<T> {
+  let onAbort = (): void => undefined;
+  const aborted = new Promise<never>((_, reject) => {
+    onAbort = () => reject(signal.reason as Error);
+  });
+  if (signal.aborted) onAbort();
+  signal.addEventListener("abort", onAbort);
+  try {
+    return await Promise.race([work, aborted]);
+  } finally {
+    signal.removeEventListener("abort", onAbort);
+  }
+}
+
 const listenersOf = new WeakMap<Promise<unknown>, Set<() => void>>();
 
 /**

@@ -1,6 +1,7 @@
 import { setMaxListeners } from "node:events";
 
 import type { Clock } from "../common/ports.js";
+import { unlessAborted } from "../common/request-scope.js";
 import { asInPod, EgressFailure, overBudget, timedOut } from "./failure.js";
 
 /** Stops a request's timeout until `wait` resolves. */
@@ -50,10 +51,10 @@ export function createInFlightRequests(
             : overBudget(`it took longer than ${maxCallMs / 1_000} s`),
         );
       });
-      const result = Promise.race([
+      const result = unlessAborted(
         work(controller.signal, timer.pause),
-        rejection(controller.signal),
-      ]);
+        controller.signal,
+      );
       inFlight.set(controller, result);
       try {
         return await result;
@@ -78,13 +79,17 @@ export async function withConnectTimeout<T>(
   connect: (signal: AbortSignal) => Promise<T>,
 ): Promise<T> {
   if (timeoutMs === undefined) return connect(signal);
-  const expired = new AbortController();
-  const timer = setTimeout(() => expired.abort(timedOut("connect")), timeoutMs);
-  const either = AbortSignal.any([signal, expired.signal]);
+  signal.throwIfAborted();
+  // Node 20 never collects a signal from `AbortSignal.any` that still has a listener.
+  const either = new AbortController();
+  const onAbort = (): void => either.abort(signal.reason);
+  signal.addEventListener("abort", onAbort);
+  const timer = setTimeout(() => either.abort(timedOut("connect")), timeoutMs);
   try {
-    return await Promise.race([rejection(expired.signal), connect(either)]);
+    return await unlessAborted(connect(either.signal), either.signal);
   } finally {
     clearTimeout(timer);
+    signal.removeEventListener("abort", onAbort);
   }
 }
 
@@ -116,15 +121,6 @@ function startPausableTimer(
       clearTimeout(timer);
     },
   };
-}
-
-/** Rejects with the signal's reason when it is aborted. */
-export function rejection(signal: AbortSignal): Promise<never> {
-  return new Promise((_, reject) => {
-    signal.addEventListener("abort", () => {
-      reject(signal.reason as EgressFailure);
-    });
-  });
 }
 
 function runEnded(): EgressFailure {

@@ -1,9 +1,11 @@
 /** A run's logger holds its whole request, which nothing is charged for after the run. */
+import { getEventListeners } from "node:events";
 import { setImmediate as nextTurn } from "node:timers/promises";
 
 import { describe, expect, it, onTestFinished } from "vitest";
 
 import { createEgress } from "../../src/egress/index.js";
+import { withConnectTimeout } from "../../src/egress/timeouts.js";
 import { realClock, recordingMetrics } from "../function/fixtures.js";
 import { usedBytes } from "../support/heap.js";
 import { useRigs } from "./rig.js";
@@ -82,5 +84,20 @@ describe("egress after a run has ended", () => {
     expect(lookups).toHaveLength(1);
     expect(run.logger.deref()).toBeUndefined();
     expect(run.headers.deref()).toBeUndefined();
+  });
+
+  it("leaves no listener of a connect timeout, and keeps no signal that has one", async () => {
+    const { signal } = new AbortController();
+
+    const inner = await withConnectTimeout(60_000, signal, (either) => {
+      // Like a handshake that never ends.
+      either.addEventListener("abort", () => undefined);
+      return Promise.resolve(new WeakRef(either));
+    });
+    expect(getEventListeners(inner.deref(), "abort")).toHaveLength(1);
+    await collectGarbage();
+
+    expect(getEventListeners(signal, "abort")).toEqual([]);
+    expect(inner.deref()).toBeUndefined();
   });
 });

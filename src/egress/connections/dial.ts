@@ -2,6 +2,7 @@ import type { Socket } from "node:net";
 import { connect as connectTls, type SecureContext } from "node:tls";
 
 import { errnoOf } from "../../common/errors.js";
+import { unlessAborted } from "../../common/request-scope.js";
 import type { Proxy } from "../../util/proxies.js";
 import type { AddressFilter } from "./addresses.js";
 import {
@@ -13,7 +14,6 @@ import {
 import type { FindAddresses } from "./dns.js";
 import { type EgressProxy, openTunnel } from "./proxy.js";
 import { aboutHost, parseTarget, type Target } from "../target.js";
-import { rejection } from "../timeouts.js";
 
 /** Starts a TCP connection to an IP address. */
 export type OpenSocket = (address: string, port: number) => Socket;
@@ -190,10 +190,7 @@ async function addressesOf(
   if (target.isAddress) return [target.host];
   try {
     // A lookup cannot be cancelled. Waiting for it would keep the request of a run that has ended.
-    const addresses = await Promise.race([
-      findAddresses(target.host),
-      rejection(signal),
-    ]);
+    const addresses = await unlessAborted(findAddresses(target.host), signal);
     if (addresses.length > 0) return addresses;
   } catch (thrown) {
     throw failureOf(

@@ -5,6 +5,7 @@ import { Agent, type Dispatcher, errors } from "undici";
 import type { Clock, RequestScope } from "../../common/ports.js";
 import { createTrustContext } from "../../util/trusted-cas.js";
 import { errnoOf } from "../../common/errors.js";
+import { unlessAborted } from "../../common/request-scope.js";
 import {
   isUnreachable,
   type LoaderError,
@@ -220,6 +221,7 @@ async function exchange(
   const watch = watchScope(scope, clock, label);
   try {
     const options = undiciRequest(request, host, watch);
+    // Undici checks the signal only once it has a connection.
     const responseData = await unlessAborted(
       agent.request(
         kind === "forward"
@@ -315,23 +317,6 @@ function undiciRequest(
 
 function sizeOf(body: NonNullable<HttpRequest["body"]>): number {
   return body.kind === "file" ? body.sizeBytes : body.bytes.length;
-}
-
-/** Rejects as soon as the signal aborts. Undici checks the signal only once it has a connection. */
-async function unlessAborted<T>(
-  result: Promise<T>,
-  signal: AbortSignal,
-): Promise<T> {
-  let onAbort = (): void => undefined;
-  const aborted = new Promise<never>((_, reject) => {
-    onAbort = () => reject(signal.reason as Error);
-    signal.addEventListener("abort", onAbort);
-  });
-  try {
-    return await Promise.race([result, aborted]);
-  } finally {
-    signal.removeEventListener("abort", onAbort);
-  }
 }
 
 function toResponse(
