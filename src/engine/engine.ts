@@ -74,7 +74,7 @@ export interface Engine {
     scope: RequestScope,
   ): Promise<Uint8Array>;
   /**
-   * Waits for a run slot for the `responseCheck` of a response that needed no run, such as a cached one.
+   * Waits for a slot for the `responseCheck` of a response that needed no run, such as a cached one.
    * @throws EngineError slot-wait, run-cancelled
    */
   admitCheck(

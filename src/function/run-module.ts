@@ -318,16 +318,18 @@ async function runInSandbox(
     stepKey: step.key,
     logger: moduleLogger,
   };
-  tenantCall?.enqueue(digest);
-  const caching = step.input.responseCache;
+  const caching = responseCache && step.input.responseCache;
+  if (!caching) tenantCall?.enqueue(digest);
   let response: Uint8Array;
   try {
-    response = await (caching && responseCache
+    response = await (caching
       ? responseCache.run(lease, runRequest, scope, {
           maxAgeMs: caching.maxAgeMs,
           grants,
           xr: describeXr(xr) ?? "",
           tag: request.tag,
+          onLookup: (isHit) =>
+            isHit ? tenantCall?.cached() : tenantCall?.enqueue(digest),
           onOutcome: (used) => trace?.setResponseCacheOutcome(used),
         })
       : engine.run(lease, runRequest, scope));

@@ -1,7 +1,7 @@
 /** Lends run memory to a snapshot that does not fit into the memory for compiles. */
 import { standaloneGroup } from "../../common/group.js";
 import { scopeFromSignal } from "../../common/request-scope.js";
-import type { Slots } from "./slots.js";
+import { fixedRequest, type Slots } from "./slots.js";
 
 export interface MemoryLoan {
   readonly bytes: number;
@@ -25,14 +25,7 @@ export function createMemoryLender(
   return async (wantedBytes, signal) => {
     if (wantedBytes <= 0) return NO_LOAN;
     const bytes = Math.min(wantedBytes, maxBytes);
-    const request = {
-      group: GROUP,
-      maxGroupRuns: Infinity,
-      stepKey: "",
-      stepConcurrency: null,
-      estimate: null,
-      maxBytes: bytes,
-    };
+    const request = fixedRequest(GROUP, bytes);
     return await slots.acquire(request, scopeFromSignal(Infinity, signal)).then(
       (slot) => ({ bytes, release: () => slot.release() }),
       () => NO_LOAN,

@@ -14,8 +14,10 @@ import { Holdings, isWithinShare } from "../../util/share.js";
 
 export interface MemoryHolder {
   readonly group: Group;
-  /** The run's limit; at most the total. */
-  readonly maxBytes: number;
+  /** Checks of cached responses do not count against the shares of runs, nor runs against theirs. */
+  readonly isCheck: boolean;
+  /** The run's limit; at most the total. It may fall, but never rise. */
+  maxBytes: number;
   heldBytes: number;
 }
 
@@ -40,19 +42,21 @@ export class RunMemory {
     // The first run does not use the margin, and no share may keep it from finishing.
     if (order[0] === run) return free >= 0;
 
+    const isPeer = ({ isCheck }: MemoryHolder) => isCheck === run.isCheck;
     const isInGroup = ({ group }: MemoryHolder) => group.key === run.group.key;
     const isInFamily = ({ group }: MemoryHolder) =>
       group.family === run.group.family;
     const isInClass = ({ group }: MemoryHolder) =>
       isTenant(group) === isTenant(run.group);
-    const ahead = order.slice(0, order.indexOf(run));
-    const inMargin = others.slice(1);
+    const ahead = order.slice(0, order.indexOf(run)).filter(isPeer);
+    const peers = others.filter(isPeer);
+    const inMargin = others.slice(1).filter(isPeer);
     // The leading run of a group or family counts as its first call. Otherwise, runs that grow side by
     // side could fill their share and all wait.
     return isWithinShare({
       free,
       own: marginWith(0) - free,
-      group: ahead.some(isInGroup) ? heldBy(others.filter(isInGroup)) : 0,
+      group: ahead.some(isInGroup) ? heldBy(peers.filter(isInGroup)) : 0,
       family: ahead.some(isInFamily) ? heldBy(inMargin.filter(isInFamily)) : 0,
       class: heldBy(inMargin.filter(isInClass)),
     });

@@ -9,6 +9,7 @@ import { EngineError } from "../error.js";
 import type { EngineLease } from "../lease.js";
 import type { EngineOptions } from "../options.js";
 import { entryLimit } from "../../util/lru.js";
+import { admitCheck } from "./response-check.js";
 import {
   type BoundedRunRequest,
   run,
@@ -80,21 +81,14 @@ export function createRunner(
       return await runInSlot(lease, bounded, scope);
     },
 
-    async admitCheck(lease, request, response, scope) {
-      const { responseCheck: check } = request;
-      const maxBytes = check?.memoryBytesFor(response) ?? 0;
-      if (check === undefined || maxBytes === 0) return;
-      const slot = await slots.acquire(
-        {
-          ...slotRequest(lease, request),
-          stepKey: "",
-          stepConcurrency: null,
-          estimate: null,
-          maxBytes: Math.min(maxBytes, maxRunBytes(options)),
-        },
-        scope,
-      );
-      void check.ended.then(() => slot.release());
+    admitCheck(
+      lease,
+      { group = moduleGroup(lease), responseCheck },
+      response,
+      scope,
+    ) {
+      const limits = { group, maxBytes: maxRunBytes(options) };
+      return admitCheck(slots, limits, response, responseCheck, scope);
     },
   };
 

@@ -25,6 +25,8 @@ export interface SlotRequest {
   readonly estimate: MemoryEstimate | null;
   /** The memory to which the run may grow. */
   readonly maxBytes: number;
+  /** Checks of cached responses have their own slots, and their own shares of run memory. */
+  readonly isCheck?: boolean;
 }
 
 export interface SlotOptions {
@@ -40,6 +42,11 @@ export interface Slot {
   readonly grantedBytes: number;
   /** Raises the grant to at least `bytes`. Returns a promise if the run must wait for that. */
   grow(bytes: number): Promise<void> | undefined;
+  /**
+   * Replaces the grant and the limit with `bytes`, once the sandbox has freed the run's memory. Never
+   * raises the limit. Returns a promise if the grant must wait to grow.
+   */
+  resize(bytes: number): Promise<void> | undefined;
   /** The error for a deadline that passes now, if the run is waiting for memory. */
   deadlineError(): EngineError | null;
   /** How long the run has waited to grow. */
@@ -105,7 +112,8 @@ export function createSlots(
   metrics: SlotMetrics,
 ): Slots {
   const totalBytes = options.maxTotalRunMemoryBytes;
-  const slots = new Holdings(options.maxConcurrentRuns);
+  const runSlots = new Holdings(options.maxConcurrentRuns);
+  const checkSlots = new Holdings(options.maxConcurrentRuns);
   const memory = new RunMemory(totalBytes);
   const starting = new FairQueue<string, Run>();
   const growing = new Set<Run>();
@@ -118,6 +126,7 @@ export function createSlots(
       const run: Run = {
         request,
         group: request.group,
+        isCheck: request.isCheck ?? false,
         // Unbounded run memory has the total 0. A run then holds its maximum from the start.
         maxBytes: Math.min(request.maxBytes, totalBytes),
         heldBytes: 0,
@@ -160,6 +169,7 @@ export function createSlots(
 
   function blockerOf(run: Run): Blocker | null {
     const { group, maxGroupRuns, stepConcurrency, stepKey } = run.request;
+    const slots = run.isCheck ? checkSlots : runSlots;
     if ((stepRuns.get(stepKey) ?? 0) >= (stepConcurrency ?? Infinity))
       return { resource: "step" };
     if (slots.of(group) >= maxGroupRuns)
@@ -181,9 +191,12 @@ export function createSlots(
     count(run.request, 1);
   }
 
-  function count({ group, stepKey }: SlotRequest, change: 1 | -1): void {
-    slots.add(group, change);
-    metrics.runsInFlight(slots.total);
+  function count(
+    { group, isCheck, stepKey }: SlotRequest,
+    change: 1 | -1,
+  ): void {
+    (isCheck ? checkSlots : runSlots).add(group, change);
+    metrics.runsInFlight(runSlots.total);
     const runs = (stepRuns.get(stepKey) ?? 0) + change;
     if (runs === 0) stepRuns.delete(stepKey);
     else stepRuns.set(stepKey, runs);
@@ -202,6 +215,15 @@ export function createSlots(
         update();
         return waiting?.then(update);
       },
+      resize(bytes: number) {
+        // The run may have ended while an HTTP response waited for memory.
+        endWait(run);
+        run.maxBytes = Math.min(run.maxBytes, bytes);
+        memory.set(run, Math.min(run.heldBytes, bytes));
+        const waiting = slot.grow(bytes);
+        advance();
+        return waiting;
+      },
       deadlineError: () =>
         run.wait ? deadlineError(run, memoryBlocker(run)) : null,
       memoryWaitMs: () => run.waitedMs - startWaitMs + currentWaitMs(run),
@@ -216,7 +238,7 @@ export function createSlots(
         count(run.request, -1);
         memory.set(run, 0);
         // Runs that were queued while this run was active start before its group's next run.
-        starting.endTurn(run.group.key);
+        if (!run.isCheck) starting.endTurn(run.group.key);
         advance();
       },
     };
@@ -315,6 +337,18 @@ export function createSlots(
       holder ? { detail: `held by ${holder.name}` } : {},
     );
   }
+}
+
+/** A request for a fixed amount of memory, which only its group's share limits. */
+export function fixedRequest(group: Group, bytes: number): SlotRequest {
+  return {
+    group,
+    maxGroupRuns: Infinity,
+    stepKey: "",
+    stepConcurrency: null,
+    estimate: null,
+    maxBytes: bytes,
+  };
 }
 
 function grantedBytesOf({ heldBytes, maxBytes }: Run): number {

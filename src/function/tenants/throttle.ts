@@ -71,6 +71,11 @@ export interface TenantCall {
    * @throws FunctionError tenant-throttled
    */
   enqueue(digest: Digest): void;
+  /**
+   * Marks the call as having a cached response, which needs no run.
+   * @throws FunctionError tenant-throttled
+   */
+  cached(): void;
   /** Marks the call as running. A running call is never throttled. */
   started(): void;
   /** Returns the call to the load phase, to wait for optimized code. The circuit breaker ignores its first run. */
@@ -160,7 +165,7 @@ class TenantState {
   observe({ phase, sinceMs }: Call, nowMs: number): void {
     if (nowMs - sinceMs < SLOW_WAIT_MS) return;
     if (phase === "load") this.#slowLoadAtMs = nowMs;
-    if (phase === "queue") this.#slowRunAtMs = nowMs;
+    if (phase === "queue" || phase === "cached") this.#slowRunAtMs = nowMs;
   }
 
   /**
@@ -193,7 +198,12 @@ class TenantState {
 
     if (nowMs - this.#slowLoadAtMs < COOLDOWN_MS)
       shed(inPhase("load"), MAX_WAITING, "slow-load");
-    const queued = inPhase("queue");
+    // A cached response waits for no run, so it counts as queued only if its own check is slow.
+    const queued = calls.filter(({ phase, sinceMs }) =>
+      phase === "cached"
+        ? nowMs - sinceMs >= BACKLOG_WAIT_MS
+        : phase === "queue",
+    );
     const hasBacklog = queued.some(
       ({ sinceMs }) => nowMs - sinceMs >= BACKLOG_WAIT_MS,
     );
@@ -218,7 +228,7 @@ class TenantState {
 
 class Call implements TenantCall {
   readonly scope: CancellableScope;
-  phase: "load" | "queue" | "run" = "load";
+  phase: "cached" | "load" | "queue" | "run" = "load";
   /** When the phase began. */
   sinceMs: number;
   digest: Digest | null = null;
@@ -253,6 +263,11 @@ class Call implements TenantCall {
       this.#isProbe = breaker.startProbe(digest, nowMs);
       if (!this.#isProbe) this.throttle("timeouts");
     }
+    if (this.#error !== null) throw this.#error;
+  }
+
+  cached(): void {
+    this.#enter("cached");
     if (this.#error !== null) throw this.#error;
   }
 

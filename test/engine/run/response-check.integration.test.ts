@@ -1,6 +1,12 @@
 import { describe, expect, it, onTestFinished } from "vitest";
 
-import { MiB, refusal, slotsHeld, startEngine } from "../../support/engine.js";
+import {
+  MiB,
+  refusal,
+  slotsHeld,
+  startEndless,
+  startEngine,
+} from "../../support/engine.js";
 import { deferred, settle } from "../fixtures.js";
 
 async function start(options = {}) {
@@ -16,27 +22,63 @@ function checkOf(memoryBytes: number) {
 }
 
 describe("engine/run/response-check", () => {
-  it.each(["run", "admitCheck"])(
-    "limits a tenant to four checks after %s, while other tenants and steps run",
-    async (method) => {
-      const { engine, lease } = await start();
-      const checks = Array.from({ length: 6 }, () => checkOf(MiB));
+  it.each([
+    { method: "run", limit: 4 },
+    { method: "admitCheck", limit: 9 },
+  ])(
+    "limits a tenant to $limit checks after $method, while other tenants and steps run",
+    async ({ method, limit }) => {
+      const { engine, lease } = await start({ maxConcurrentRuns: 16 });
+      const checks = Array.from({ length: 12 }, () => checkOf(MiB));
       let admitted = 0;
       const calls = checks.map(async ({ responseCheck }) => {
         await engine[method](lease, { responseCheck, tenant: "a" });
         admitted += 1;
       });
-      await Promise.all(calls.slice(0, 4));
+      await Promise.all(calls.slice(0, limit));
 
       await engine.run(lease, { tenant: "b" });
       await engine.run(lease);
-      expect(admitted).toBe(4);
+      expect(admitted).toBe(limit);
 
       for (const { end } of checks) end();
       await Promise.all(calls);
       await slotsHeld(engine, 0);
     },
   );
+
+  it.each([
+    { name: "run slots", options: { maxConcurrentRuns: 4 }, call: {} },
+    { name: "concurrency limit", options: {}, call: { concurrency: 1 } },
+  ])(
+    "admits the checks of cached responses while the tenant's runs wait for their $name",
+    async ({ options, call }) => {
+      const { engine, lease } = await start(options);
+      const sleeper = await engine.load("wasi/poll-hour");
+      const ofTenant = { ...call, tenant: "a" };
+      const runs = Array.from({ length: 8 }, () =>
+        startEndless(engine, sleeper, ofTenant),
+      );
+      expect(engine.runsInFlight()).toBeLessThan(5);
+
+      await engine.admitCheck(lease, { ...ofTenant, ...checkOf(MiB) });
+      await engine.admitCheck(lease, { ...ofTenant, ...checkOf(MiB) });
+
+      await Promise.all(runs.map((run) => run.cancel()));
+    },
+  );
+
+  it("gives a finished run's memory to other runs during its check", async () => {
+    const memoryBytes = 64 * MiB;
+    const { engine } = await start({ maxTotalRunMemoryBytes: 72 * MiB });
+    const grower = await engine.load("hostile/grow-loop");
+
+    await engine.run(grower, { memoryBytes, tenant: "a", ...checkOf(MiB) });
+    await engine.run(grower, { memoryBytes, tenant: "b", ...checkOf(8 * MiB) });
+    await engine.run(grower, { memoryBytes });
+
+    expect(engine.runsInFlight()).toBe(2);
+  });
 
   it("releases the slot with the response if the check needs none, or cannot start", async () => {
     const { engine, lease } = await start();

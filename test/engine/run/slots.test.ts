@@ -273,8 +273,8 @@ describe("engine/run/slots limits.concurrency", () => {
 
 describe("engine/run/slots run memory", () => {
   /** Asks for more memory. The result's `isGranted` becomes true when the run may go on. */
-  function grow({ slot }, mb) {
-    const waiting = slot.grow(mb * MiB);
+  function grow({ slot }, mb, method = "grow") {
+    const waiting = slot[method](mb * MiB);
     const growth = { isGranted: waiting === undefined };
     void waiting?.then(() => (growth.isGranted = true));
     return growth;
@@ -312,6 +312,47 @@ describe("engine/run/slots run memory", () => {
     expect(b.slot.grantedBytes).toBe(50 * MiB);
     expect(waits).toEqual(["run-memory module a 2"]);
   });
+
+  it("starts a waiting run when a finished run is resized, even if that still waited to grow", async () => {
+    const { enqueue } = open({ totalMb: 600 });
+    const [, finished, waiter] = [100, 50, 50].map((mb, id) =>
+      enqueue("run", { mb, maxMb: 512, group: groupOf(id) }),
+    );
+    await settle();
+    expect(grow(finished, 200).isGranted).toBe(false);
+    expect(outcomes(finished, waiter)).toEqual(["runs", "waits"]);
+
+    expect(finished.slot.resize(40 * MiB)).toBeUndefined();
+    await settle();
+
+    expect(outcomes(waiter)).toEqual(["runs"]);
+    expect(finished.slot.deadlineError()).toBeNull();
+  });
+
+  it.each([
+    { totalMb: 576, mb: 47, maxMb: 512 },
+    { totalMb: 640, mb: 47, maxMb: 512 },
+    { totalMb: 576, mb: 64, maxMb: 64 },
+  ])(
+    "gives checks their own share of $totalMb MB, beside their tenant's runs of $mb MB",
+    async ({ totalMb, ...run }) => {
+      const { enqueue } = open({ totalMb });
+      const group = tenantGroup("a");
+      const times = (length, request) =>
+        Array.from({ length }, () => enqueue("a", { group, ...request }));
+      const runs = times(12, run);
+      await settle();
+
+      const checks = times(100, { mb: 4, isCheck: true });
+      await settle();
+
+      expect(outcomes(runs[11], checks[3], checks[99])).toEqual([
+        "waits",
+        "runs",
+        "waits",
+      ]);
+    },
+  );
 
   it("finishes a group's runs that grow together while the largest run hangs", async () => {
     const { enqueue } = open({ totalMb: 576 });
@@ -370,6 +411,8 @@ describe("engine/run/slots run memory", () => {
       ),
       maxMb: fc.constantFrom(8, 64, 200, 512),
       percentages: fc.array(fc.nat(100), { minLength: 1, maxLength: 4 }),
+      checkMb: fc.nat(100),
+      isCheck: fc.boolean(),
     });
     const property = fc.asyncProperty(
       fc.integer({ min: 1, max: 16 }),
@@ -378,12 +421,12 @@ describe("engine/run/slots run memory", () => {
       fc.infiniteStream(fc.nat()),
       async (maxConcurrentRuns, totalMb, runs, picks) => {
         const { enqueue } = open({ maxConcurrentRuns, totalMb });
-        let left = runs.map(({ group, maxMb, percentages }) => {
+        let left = runs.map(({ checkMb, maxMb, percentages, ...request }) => {
           const [mb, ...steps] = percentages.map(
             (part) => (maxMb * part) / 100,
           );
-          const client = enqueue("run", { group, mb, maxMb });
-          return { client, maxMb, steps, growth: { isGranted: true } };
+          const client = enqueue("run", { ...request, mb, maxMb });
+          return { client, checkMb, maxMb, steps, growth: { isGranted: true } };
         });
         while (left.length > 0) {
           await settle();
@@ -399,7 +442,10 @@ describe("engine/run/slots run memory", () => {
           const next = active[picks.next().value % active.length];
           if (next.steps.length > 0)
             next.growth = grow(next.client, next.steps.shift());
-          else {
+          else if (next.checkMb < next.maxMb) {
+            next.growth = grow(next.client, next.checkMb, "resize");
+            next.maxMb = next.checkMb;
+          } else {
             next.client.release();
             left = left.filter((one) => one !== next);
           }

@@ -6,12 +6,14 @@ import {
   createRequestScope,
 } from "../../../src/common/request-scope.js";
 import { EngineError } from "../../../src/engine/index.js";
+import { createResponseCache } from "../../../src/function/response-cache/response-cache.js";
 import { createTenantThrottle } from "../../../src/function/tenants/throttle.js";
 import { RunFunctionResponseSchema } from "../../../src/gen/run_function_pb.js";
 import { clock, scope } from "../../support/engine.js";
 import { digestOf, useFakeTime } from "../../engine/fixtures.js";
 import {
   fakeEngine,
+  fakeLoader,
   greeterInput,
   openScope,
   pipelineAround,
@@ -219,6 +221,19 @@ describe("tenant throttle: slow runs", () => {
     expect(waiting(others)).toBe(0);
   });
 
+  it("refuses a call with a cached response only if its own check is slow", () => {
+    queue(20);
+    vi.advanceTimersByTime(5_000);
+
+    const hits = enter(10);
+    for (const call of hits) call.cached();
+    vi.advanceTimersByTime(950);
+
+    expect(waiting(hits)).toBe(10);
+    vi.advanceTimersByTime(50);
+    expect(waiting(hits)).toBe(0);
+  });
+
   it("stops throttling 10 s after the last refusal", () => {
     saturate({ workers: 50, runMs: 800, total: 100 });
     vi.advanceTimersByTime(10_000);
@@ -373,6 +388,43 @@ describe("tenant throttle: circuit breaker", () => {
     open();
 
     expect([run(9, "ok"), run(1, "run-timeout")]).toEqual(["ok", "throttled"]);
+  });
+
+  it("serves a cached response while it is open, and refuses a run", async () => {
+    let key = "settled";
+    const engine = {
+      ...fakeEngine(() => Promise.resolve(new Uint8Array())),
+      hashRequest: () => Promise.resolve({ key, observed: key, input: key }),
+    };
+    const responseCache = createResponseCache(1e6, { engine, clock, metrics });
+    const call = pipelineAround(engine, { throttle, clock, responseCache });
+    const request = requestBytes({
+      input: {
+        ...greeterInput,
+        module: { type: "Path", from: "spec.hook" },
+        responseCache: { maxAge: "1h" },
+      },
+      observed: {
+        composite: {
+          resource: { kind: "App", spec: { hook: "greeter.wasm" } },
+        },
+      },
+    });
+    await call(request, openScope());
+    const { digest } = (await fakeLoader().resolve()).module;
+    for (const late of enter(3, "")) {
+      late.enqueue(digest);
+      late.started();
+      late.end(new EngineError("run-timeout", ""));
+    }
+
+    await call(request, openScope());
+    expect(metrics.counted).not.toContain("throttled timeouts");
+
+    key = "changed";
+    void call(request, openScope());
+    await vi.advanceTimersByTimeAsync(10_000);
+    expect(metrics.counted).toContain("throttled timeouts");
   });
 
   it("fails the calls that are queued when it opens", () => {
