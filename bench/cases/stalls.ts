@@ -23,6 +23,19 @@ import type { Row } from "../table.js";
 /** Selects the samples and series whose names contain this text. */
 const SAMPLE = process.env["SAMPLE"] ?? "";
 
+/** Every sample and series runs once in each pass. */
+interface Pass {
+  /** The start of their names. */
+  readonly name: string;
+  readonly flags: readonly string[];
+  readonly isRecorded: boolean;
+}
+
+const PASSES: readonly Pass[] = [
+  { name: "default", flags: [], isRecorded: false },
+  { name: "debug", flags: ["--debug"], isRecorded: true },
+];
+
 /**
  * Searches for an input that blocks the server's main thread or fills its memory. With
  * `BASELINE_PROGRAM`, it searches that build instead.
@@ -40,15 +53,19 @@ export const stalls: Case = {
       );
       const keyFile = join(bench.workDir, "stalls.key");
       await writeFile(keyFile, randomBytes(32).toString("hex"));
-      const options = {
-        program: BASELINE_PROGRAM ?? PROGRAM,
-        cacheDir: join(bench.workDir, "stalls"),
-        flags: [...flags, `--artifact-key-file=${keyFile}`],
-      };
-      const rows = [
-        ...(await sweepSamples(bench, samplesFor(registry, bundle), options)),
-        ...(await sweepSeries(bench, registry, options)),
-      ];
+      const samples = samplesFor(registry, bundle);
+      const rows: Row[] = [];
+      for (const pass of PASSES) {
+        const options = {
+          program: BASELINE_PROGRAM ?? PROGRAM,
+          cacheDir: join(bench.workDir, `stalls-${pass.name}`),
+          flags: [...flags, `--artifact-key-file=${keyFile}`, ...pass.flags],
+        };
+        rows.push(
+          ...(await sweepSamples(bench, pass, samples, options)),
+          ...(await sweepSeries(bench, pass, registry, options)),
+        );
+      }
       if (rows.length === 0)
         throw new Error(`no sample or series has "${SAMPLE}" in its name`);
       return rows;
@@ -60,18 +77,20 @@ export const stalls: Case = {
 
 async function sweepSamples(
   bench: Bench,
+  pass: Pass,
   samples: readonly Sample[],
   options: FunctionOptions,
 ): Promise<Row[]> {
   // The request carries the module's response.
   const flags = [...(options.flags ?? []), "--max-recv-message-size=20"];
+  if (pass.isRecorded) flags.push(`--record-dir=${options.cacheDir}-recorded`);
   const costs: Cost[] = [];
   for (const sample of samples) {
-    const name = `sample: ${sample.name}`;
+    const name = `${pass.name} sample: ${sample.name}`;
     if (!name.includes(SAMPLE)) continue;
     costs.push(
       ...(await timed(bench, name, () =>
-        searchSample(sample, { ...options, flags }),
+        searchSample({ ...sample, name }, { ...options, flags }),
       )),
     );
   }
@@ -81,6 +100,7 @@ async function sweepSamples(
 /** A series that cannot be measured fails, and does not stop the others. */
 async function sweepSeries(
   bench: Bench,
+  pass: Pass,
   registry: SweepRegistry,
   options: FunctionOptions,
 ): Promise<Row[]> {
@@ -93,11 +113,12 @@ async function sweepSeries(
   ];
   const rows: Row[] = [];
   for (const series of groups.flatMap((group) => group(registry))) {
-    const name = `series: ${series.name}`;
+    const name = `${pass.name} series: ${series.name}`;
     if (!name.includes(SAMPLE)) continue;
+    const isRecorded = pass.isRecorded || series.isRecorded;
     try {
       const result = await timed(bench, name, () =>
-        runSeries(series, registry, options),
+        runSeries({ ...series, isRecorded }, registry, options),
       );
       const row = seriesRow(name, result);
       bench.progress(`    ${row.result}: ${row.target}`);

@@ -12,16 +12,14 @@ export const HEAP_MB = 2_048;
 const RUNTIME_MB = 200;
 /** `--max-request-memory`, and the budget's four copies of each request. */
 const REQUESTS_MB = 4 * Math.floor(BUDGET_MB / 96);
-/** Half of `--record-max-size`. */
-const RECORDING_QUEUE_MB = 128;
+/** Added to an allowance with `--record-dir`: half of `--record-max-size`. */
+export const RECORDING_QUEUE_MB = 128;
 
 export const ALLOWANCE_MB = {
   /** Live memory while no call is in flight. */
   idle: RUNTIME_MB,
   /** Live memory while calls are in flight. */
   busy: RUNTIME_MB + REQUESTS_MB,
-  /** The same with `--record-dir`. */
-  recording: RUNTIME_MB + REQUESTS_MB + RECORDING_QUEUE_MB,
   /** Anonymous memory while no call is in flight. Allocators keep some of what requests have freed. */
   anonymous: RUNTIME_MB + REQUESTS_MB,
 } as const;

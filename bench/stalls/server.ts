@@ -49,16 +49,16 @@ export async function startSweepServer(
   let loggedFault: string | null = null;
   let cause: string | null = null;
   let peakMb = 0;
-  /** The end of the output outside the JSON log, such as an uncaught error. */
+  /** The end of the output outside the log, such as an uncaught error. */
   let lastLines: string[] = [];
 
   function onLine(line: string): void {
-    if (/^[^\s{]/u.test(line)) lastLines = [...lastLines, line].slice(-3);
+    if (/^[^\s\d{]/u.test(line)) lastLines = [...lastLines, line].slice(-3);
     if (line.startsWith("FATAL ERROR") && line.includes("out of memory"))
       cause = "abort: heap out of memory";
     else if (line.includes("Maximum call stack"))
       loggedFault = "stack overflow";
-    else if (line.includes('"msg":"internal error"'))
+    else if (/(?:"msg":"| ERROR )internal error/u.test(line))
       loggedFault ??= "internal error";
   }
 

@@ -36,7 +36,7 @@ const GROWTH_MB = 10;
 
 export function concurrentSeries(calls: ConcurrentCalls): Series {
   const { name, count, pace, isRecorded } = calls;
-  const allowanceMb = isRecorded ? ALLOWANCE_MB.recording : ALLOWANCE_MB.busy;
+  const allowanceMb = ALLOWANCE_MB.busy;
   return {
     name: `calls: ${name}, ${count} ${pace}`,
     allowanceMb,

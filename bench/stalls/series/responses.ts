@@ -6,7 +6,7 @@ import { COUNTER, listOf, mapOf, objectOf, type Tree } from "../tree.js";
 import { concurrentSeries, type Pace } from "./concurrent.js";
 import { fixedModule, TAG } from "./guest.js";
 import type { Series } from "./series.js";
-import { PASSWORD, secretAsText, type Spec } from "./specs.js";
+import { PASSWORD, secretAsText, secretOfEscapes, type Spec } from "./specs.js";
 import { type Step, stepRequest } from "./step.js";
 
 /** Just under the limit on the changes of one response. */
@@ -29,6 +29,8 @@ interface Items {
   readonly count: number;
   /** Returns the fields of a response with this many items. */
   readonly response: (count: number) => Readonly<Record<string, Tree>>;
+  /** The fields of the XR's spec that the items come from. */
+  readonly spec?: Spec;
 }
 
 function resources(name: string, count: number, fields: Spec = {}): Items {
@@ -53,6 +55,15 @@ const DENSE = resources("resources of empty objects", 1_000, {
   data: listOf(1_000, objectOf({})),
 });
 const FEW = resources("tiny resources", 2_000);
+/** Neither the request nor the response is large enough to be charged. */
+const SECRET_NAMES: Items = {
+  name: "resources named after a secret",
+  count: 150,
+  response: (count) => ({
+    desired: stateOf(count, `${ITEM_NAME}-${PASSWORD}`),
+  }),
+  spec: secretOfEscapes(),
+};
 const CONTEXT_KEYS: Items = {
   name: "context keys",
   count: MOST_CHANGES,
@@ -100,6 +111,7 @@ const CALLS: readonly Calls[] = [
     hasSecret: true,
   },
   { step: "pinned", items: SMALL, count: 100, pace: BURST, isRecorded: true },
+  { step: "pinned", items: SECRET_NAMES, count: 100, pace: BURST },
   { step: "restricted", items: CONTEXT_KEYS, count: 80, pace: "paced" },
   { step: "restricted", items: DENSE, count: 60, pace: BURST, kinds: 20 },
 ];
@@ -126,7 +138,7 @@ function seriesOf(calls: Calls, registry: SweepRegistry): Series {
       const call = {
         step,
         rules: RULES,
-        spec: hasSecret ? secretAsText() : {},
+        spec: hasSecret ? secretAsText() : items.spec,
       };
       return {
         controls: [

@@ -3,7 +3,7 @@ import { mkdtemp, rm } from "node:fs/promises";
 import { join } from "node:path";
 
 import type { FunctionOptions } from "../../../test/support/harness/server.js";
-import { BUDGET_MB } from "../allowance.js";
+import { BUDGET_MB, RECORDING_QUEUE_MB } from "../allowance.js";
 import type { SweepRegistry } from "../registry.js";
 import { MODULE_RAN } from "../request.js";
 import { startSweepServer, type SweepServer } from "../server.js";
@@ -12,6 +12,7 @@ import { stepRequest } from "./step.js";
 
 export interface Series {
   readonly name: string;
+  /** Without the recording queue. */
   readonly allowanceMb: number;
   readonly isRecorded?: boolean | undefined;
   /** The server's limit on file descriptors. Default: that of this process. */
@@ -49,7 +50,9 @@ export async function runSeries(
   options: FunctionOptions,
 ): Promise<SeriesResult> {
   const dir = await mkdtemp(`${options.cacheDir}-`);
-  const { allowanceMb, isRecorded, maxOpenFiles } = series;
+  const { isRecorded, maxOpenFiles } = series;
+  const allowanceMb =
+    series.allowanceMb + (isRecorded ? RECORDING_QUEUE_MB : 0);
   const server = await startSweepServer({
     ...options,
     cacheDir: join(dir, "cache"),

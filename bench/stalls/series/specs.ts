@@ -14,6 +14,13 @@ export function secretAsText(): Spec {
   return { note: JSON.stringify({ kind: "Secret", stringData }) };
 }
 
+/** A Secret of 240 KB. Its characters have long escapes, so the index of its encodings takes 14 MiB. */
+export function secretOfEscapes(): Spec {
+  const filler = `\u0100 <${"\x01".repeat(240_000)}`;
+  const stringData = objectOf({ password: PASSWORD, filler });
+  return { secret: objectOf({ kind: "Secret", stringData }) };
+}
+
 /** A config of 400 KB, just under the limit of 100,000 values. */
 export function denseConfig(): Spec {
   return { config: objectOf({ list: listOf(99_000, objectOf({})) }) };
