@@ -308,9 +308,14 @@ async function runInSandbox(
     responseCheck: {
       memoryBytesFor(response) {
         const memoryBytes = checkMemoryBytes(response, request);
-        return memoryBytes > 0 && openResponsePolicy(moduleCall)?.needsDecisions
-          ? memoryBytes
-          : 0;
+        if (
+          memoryBytes === 0 ||
+          !openResponsePolicy(moduleCall)?.needsDecisions
+        )
+          return 0;
+        // The module's output has been logged, and the call may now wait for this memory.
+        dropIndex();
+        return memoryBytes;
       },
       ended,
     },

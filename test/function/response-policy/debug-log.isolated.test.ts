@@ -1,5 +1,5 @@
 /** What the log of a call takes, in memory and in output. */
-import { afterAll, describe, expect, it } from "vitest";
+import { afterAll, describe, expect, it, vi } from "vitest";
 
 import { createLogger } from "../../../src/function/log/index.js";
 import { usedBytes } from "../../support/heap.js";
@@ -37,7 +37,10 @@ const secret = {
 };
 
 /** Calls a module that logs the password. Null instead of resources makes its run fail. */
-async function call(resources, { debug, onDecision = () => undefined }) {
+async function call(
+  resources,
+  { debug, explainer, onDecision = () => undefined },
+) {
   const log = [];
   const destination = { write: (line) => log.push(line) };
   const engine = fakeEngine(async ({ redact }) => {
@@ -52,6 +55,7 @@ async function call(resources, { debug, onDecision = () => undefined }) {
   const run = pipelineAround(engine, {
     admission: testAdmission({ engine: { ...policies, decide } }),
     logger: createLogger({ debug, destination }, realClock),
+    explainer,
   });
   const request = requestBytes({
     observed: { composite: namespacedXr },
@@ -101,6 +105,17 @@ describe("the index of secrets", () => {
       expect(engine.runs).toHaveLength(1);
     },
   );
+
+  it("is not kept while a check waits for its memory", async () => {
+    const { engine } = await call({}, { debug: false });
+    const [{ redact, responseCheck }] = engine.runs;
+    const before = usedBytes();
+    redact(PASSWORD);
+
+    responseCheck.memoryBytesFor(new Uint8Array(MIB));
+
+    expect(usedBytes() - before).toBeLessThan(5 * MIB);
+  });
 });
 
 describe("the debug log of a check", () => {
@@ -114,8 +129,12 @@ describe("the debug log of a check", () => {
         configMap(at < 50 ? { labels } : {}),
       ]),
     );
+    const explainer = { shouldExplain: () => true, report: vi.fn() };
 
-    const { decisions, text } = await call(resources, { debug: true });
+    const { decisions, text } = await call(resources, {
+      debug: true,
+      explainer,
+    });
 
     expect(decisions).toHaveLength(33);
     expect(decisions.at(-1)).toMatchObject({
@@ -123,6 +142,8 @@ describe("the debug log of a check", () => {
       allowed: false,
       rules: ["no-admin"],
     });
+    const [[{ answer }]] = explainer.report.mock.calls;
+    expect(answer.at(-1).rules).toEqual(["no-admin"]);
     expect(text.length).toBeLessThan(32 * 1024);
     expect(text).not.toContain("hunt");
   });
