@@ -77,6 +77,7 @@ export async function copyFromPeers(given: CopyOptions): Promise<void> {
   given.onReady?.();
   await copying;
   clearTimeout(timer);
+  given.signal.removeEventListener("abort", abort);
   // This releases the leases.
   abort();
 }
