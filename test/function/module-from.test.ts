@@ -5,21 +5,26 @@ import { afterAll, describe, expect, it } from "vitest";
 import { EngineError } from "../../src/engine/index.js";
 import { bytesField, varintField } from "../../src/function/protobuf/wire.js";
 import { readTtlNanos } from "../../src/function/response/response-ttl.js";
+import { createTenantThrottle } from "../../src/function/tenants/throttle.js";
 import {
   RunFunctionResponseSchema,
   Severity,
   Target,
 } from "../../src/gen/run_function_pb.js";
 import { LoaderError } from "../../src/loader/index.js";
+import { digestOf } from "../engine/fixtures.js";
 import { createTestPolicyEngine } from "../support/policy-engine.js";
 import {
   concat,
   fakeEngine,
+  fakeLoader,
   greeterInput,
   MESSAGE_WITHHELD,
   openScope,
   pipelineAround,
+  realClock,
   recordingLogger,
+  recordingMetrics,
   requestBytes,
   responseBytes,
   testAdmission,
@@ -68,6 +73,38 @@ function pipeline(result, options = {}, operatorPolicy = null) {
     return fromBinary(RunFunctionResponseSchema, bytes);
   };
 }
+
+describe("function manifest cache", () => {
+  it.each([
+    { name: "a tenant", input: fromInput, isKept: true },
+    { name: "the platform", input: greeterInput, isKept: false },
+  ])(
+    "keeps the platform's manifest when $name fills the cache: $isKept",
+    async ({ input, isKept }) => {
+      const manifestOf = (id) => ({
+        form: "layer",
+        digest: digestOf(id),
+        bytes: Buffer.from('{"abi": 1}'.padEnd(60_000)),
+      });
+      let calls = 0;
+      const admission = testAdmission();
+      const call = pipeline(
+        {},
+        {
+          admission,
+          loader: { resolve: () => fakeLoader(manifestOf(++calls)).resolve() },
+          throttle: createTenantThrottle(realClock, recordingMetrics()),
+        },
+      );
+      const platforms = admission.readModuleManifest(manifestOf(0), "");
+
+      for (let n = 0; n < 100; n++) await call({ input });
+
+      const again = admission.readModuleManifest(manifestOf(0), "");
+      expect(again === platforms).toBe(isKept);
+    },
+  );
+});
 
 describe("function minimum TTL", () => {
   const minModuleTtlNanos = 10_000_000_000n;

@@ -603,6 +603,31 @@ describe("loader/signatures: in-memory cache", () => {
       expect(code).toBe("signature-unchecked");
   });
 
+  it("does not count a lookup's queue time against its time limit", async () => {
+    const { clock, verdict } = createChecks(trustIn(ours), DAY_MS);
+    const hanging = await rig.registry();
+    hanging.intercept(() => "hang");
+    listReferrers(registry, { referrers: [attach(registry, good)] });
+    const lookUp = (tenant: string, location: string, from = hanging) =>
+      verdict({
+        scope: tenantScope(tenant),
+        demand: { location },
+        registries: [from],
+      });
+    const others = [lookUp("one", "a"), lookUp("one", "b")];
+    await expect.poll(() => hanging.requests.length).toBe(2);
+    const queued = lookUp("one", "c", registry);
+    // When this later lookup reaches its registry, the one before it is in the queue.
+    others.push(lookUp("other", "d"));
+    await expect.poll(() => hanging.requests.length).toBe(3);
+
+    clock.advance(DAY_MS);
+    await hanging.stop();
+
+    expect(await queued).toEqual(IN_BUNDLE);
+    await Promise.all(others);
+  });
+
   it("accepts a verified module without the registry or the cache directory", async () => {
     tagSignatures(registry, signedPayload(MODULE, ours));
     const checks = createChecks();
