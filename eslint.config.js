@@ -96,7 +96,6 @@ export default defineConfig(
     "dist.*/",
     "examples/*/{out,target,build,.venv}/",
     "examples/database/gen/",
-    "test/guests/typescript/legacy/",
     "native/",
     "src/gen/",
   ]),

@@ -8,13 +8,12 @@ readonly DEBIAN_PACKAGES=(clang lld wasi-libc libclang-rt-14-dev-wasm32 openssl 
 
 readonly TOOLS_DIR=$HOME/.cache/function-wasm-ci
 readonly PROMTOOL_DIR=$TOOLS_DIR/promtool
-readonly COMPONENTIZE_PY_DIR=$TOOLS_DIR/componentize-py
 readonly PYTHON_MANAGERS_DIR=$TOOLS_DIR/python-managers
 readonly RELEASE_TOOLS_DIR=$TOOLS_DIR/release-tools-$HELM_VERSION-$ORAS_VERSION-$ACTIONLINT_VERSION-$COSIGN_VERSION
 
 export DEBIAN_FRONTEND=noninteractive
-# The virtual environments come last, because each has its own python3.
-export PATH=$PROMTOOL_DIR:$RELEASE_TOOLS_DIR/bin:$PATH:$COMPONENTIZE_PY_DIR/bin:$PYTHON_MANAGERS_DIR/bin
+# The virtual environment comes last, because it has its own python3.
+export PATH=$PROMTOOL_DIR:$RELEASE_TOOLS_DIR/bin:$PATH:$PYTHON_MANAGERS_DIR/bin
 
 # retry <command>...: downloads fail now and then.
 retry() {
@@ -86,11 +85,6 @@ pip_install() {
   shift
   "$venv/bin/pip" --version >/dev/null 2>&1 || python3 -m venv --clear "$venv" || return
   retry "$venv/bin/pip" install --quiet "$@"
-}
-
-# Includes the other dependencies of the frozen Python project, so that its build creates no .venv.
-install_componentize_py() {
-  pip_install "$COMPONENTIZE_PY_DIR" --requirement test/guests/python-private-sdk/requirements.txt
 }
 
 install_python_managers() {

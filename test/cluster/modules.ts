@@ -11,10 +11,7 @@ import {
   upgradeSource,
 } from "../support/database-example.js";
 import { goGuest } from "../support/go-guests.js";
-import {
-  linkInstalled,
-  writeLegacyProject,
-} from "../support/typescript-example.js";
+import { linkInstalled } from "../support/typescript-example.js";
 import { run } from "./command.js";
 import { runOptions } from "./options.js";
 import { reportingModule } from "./render-module.js";
@@ -55,13 +52,11 @@ const PUBLISHERS = {
     push(name, "greeter/out/greeter.wasm", "go-greeter:cluster-test");
   },
   async scripted(name: string) {
-    await writeLegacyProject(inWorkspace(name));
+    runModuleCommand("init", inWorkspace(name), "--lang", "typescript");
+    await linkInstalled(inWorkspace(name));
     publishProject(name, "hooks/scripted", {
-      "src/function.ts": textOf("test/cluster/scripted-function.ts").replaceAll(
-        "../guests/typescript/legacy/",
-        "../",
-      ),
-      "wasmfn.yaml": "abi: 2\n",
+      "src/function.ts": textOf("test/guests/typescript/scripted/function.ts"),
+      "wasmfn.yaml": `abi: 2\nname: ${name}\n`,
     });
   },
   "sizes-v1": assembled("sizes", () => cannedModule(small)),
@@ -134,7 +129,7 @@ function publishProject(
   for (const [file, text] of Object.entries(files))
     writeFileSync(inWorkspace(name, file), text);
   run(inWorkspace(name, "build"), []);
-  push(name, "out/greeter.wasm", `${repository}:cluster-test`);
+  push(name, `out/${name}.wasm`, `${repository}:cluster-test`);
 }
 
 async function publishDatabase(

@@ -4,7 +4,6 @@ import { spawnSync } from "node:child_process";
 export type Tool =
   | "go"
   | "clang"
-  | "componentize-py"
   | "cosign"
   | "docker-registry"
   | "actionlint"
@@ -48,10 +47,6 @@ const PROBES: Readonly<Record<Tool, Probe>> = {
     ],
     input: "int main(void) { return 0; }",
     missing: "there is no clang that links for wasm32-wasi",
-  },
-  "componentize-py": {
-    args: ["--version"],
-    missing: "componentize-py is not installed",
   },
   "docker-registry": {
     args: ["--version"],

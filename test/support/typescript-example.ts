@@ -11,7 +11,6 @@ import {
   rm,
   symlink,
   utimes,
-  writeFile,
 } from "node:fs/promises";
 import { join, resolve } from "node:path";
 import { pathToFileURL } from "node:url";
@@ -68,18 +67,6 @@ export function installerFiles(): Record<string, string> {
     "fn/wasmfn/package.json": '{"type": "module"}',
     ...Object.fromEntries(files),
   };
-}
-
-/** Writes a project as `module init` did before the template used Crossplane's SDK. */
-export async function writeLegacyProject(project: string): Promise<void> {
-  await cp(join(root, "test/guests/typescript/legacy"), project, {
-    recursive: true,
-  });
-  const messages = "gen/run_function_pb.ts";
-  await copyFile(join(root, "src", messages), join(project, messages));
-  // The legacy project's build needs the packages that are now in wasmfn/.
-  await writeFile(join(project, "package-lock.json"), "{}");
-  await link("wasmfn", project);
 }
 
 /** Imports code that uses the template's files, by paths relative to the template, and its dependencies. */

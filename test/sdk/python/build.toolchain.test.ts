@@ -1,7 +1,6 @@
 import { createHash } from "node:crypto";
 import {
   appendFile,
-  cp,
   mkdir,
   mkdtemp,
   readdir,
@@ -407,7 +406,7 @@ describe("sdk/python/build", { timeout: TIMEOUT_MS }, () => {
     });
 
     it("runs a function with its own generated protobuf code and no SDK", async () => {
-      const generated = "test/guests/python-private-sdk/run_function_pb2.py";
+      const generated = "test/fixtures/run_function_pb2.py";
       const dir = await converted({
         "requirements.txt": "protobuf\n",
         "acme/run_function_pb2.py": await readFile(
@@ -545,27 +544,4 @@ describe("sdk/python/build", { timeout: TIMEOUT_MS }, () => {
       );
     });
   });
-
-  it.skipIf(missingTool("componentize-py"))(
-    "builds and runs a project that uses an earlier template's bundled SDK",
-    async () => {
-      const dir = join(parent, "private-sdk");
-      await cp(join(root, "test/guests/python-private-sdk"), dir, {
-        recursive: true,
-      });
-      const built = await shell("./build", dir);
-      expect(built.code, built.output).toBe(0);
-
-      const { output } = await shell(
-        `${CLI} module run out/greeter.wasm --xr "${root}/examples/python/xr.yaml" --config '{greeting: hi}' --output json 2>/dev/null`,
-        dir,
-        SHARED_CACHE,
-      );
-
-      expect(JSON.parse(output)).toMatchObject({
-        resources: { greeting: { data: { greeting: "hi, world" } } },
-        log: [{ message: "greeted", fields: { composite: "world" } }],
-      });
-    },
-  );
 });

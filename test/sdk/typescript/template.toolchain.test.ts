@@ -16,9 +16,8 @@ import { SHARED_CACHE } from "../../support/shared-cache.js";
 import {
   importFromTemplate,
   linkInstalled,
-  writeLegacyProject,
 } from "../../support/typescript-example.js";
-import { templateDir, writeTemplate } from "../../support/templates.js";
+import { writeTemplate } from "../../support/templates.js";
 import { missingTool } from "../../support/tools.js";
 import {
   PROGRAM,
@@ -309,38 +308,6 @@ describe("sdk/typescript/template", { timeout: TIMEOUT_MS }, () => {
       expect(stderr).toMatch(/^[^\n]*Node 20\.19[^\n]*\n$/);
     },
   );
-});
-
-describe("sdk/typescript/template", { timeout: TIMEOUT_MS }, () => {
-  it("builds and runs a project from before the template used the SDK", async () => {
-    const dir = tempDir();
-    const options = {
-      cwd: dir,
-      env: { ...process.env, ...SHARED_CACHE },
-    };
-    await writeLegacyProject(dir);
-
-    expect(await execute(PROGRAM, ["module", "build"], options)).toMatchObject({
-      code: 0,
-      stderr: expect.stringContaining("own adapter, src/wasmfn.ts"),
-    });
-    const args = [
-      "module",
-      "run",
-      "out/greeter.wasm",
-      "--xr",
-      join(templateDir("typescript"), "xr.yaml"),
-    ];
-    const greeted = await execute(
-      PROGRAM,
-      [...args, "--config", "{greeting: hi}"],
-      options,
-    );
-
-    expect(greeted).toMatchObject({ code: 0 });
-    expect(greeted.stderr).toContain("info: greeted composite=world");
-    expect(greeted.stdout).toContain("greeting: hi, world");
-  });
 });
 
 describe("sdk/typescript/template", () => {

@@ -17,12 +17,6 @@ import { manifestForScript } from "./manifest.js";
 import type { OutputDir } from "./output-dir.js";
 import { runBuilder } from "./run-builder.js";
 
-/** The first Python and TypeScript templates had these instead of Crossplane's SDKs. */
-const PRIVATE_SDKS: Readonly<Record<string, string>> = {
-  python: "wasmfn.py",
-  typescript: "src/wasmfn.ts",
-};
-
 /** Older scripts ignore this variable, and also those with the manifest's fields. */
 const OUTPUT_VARIABLE = "WASMFN_OUTPUT_DIR";
 
@@ -87,13 +81,6 @@ async function describeAdapter(
   language: string,
   script: string,
 ): Promise<string | null> {
-  const privateSdk = PRIVATE_SDKS[language];
-  if (
-    privateSdk &&
-    script.includes(".wasm") &&
-    (await read(folder, privateSdk))
-  )
-    return `the project's own adapter, ${privateSdk}`;
   if (!isTemplateScript(language, script)) return null;
   if (!(await hasAdapter(folder, language))) return null;
   const marker = await read(folder, versionFileOf(language));

@@ -59,6 +59,25 @@ describe("cli/module/build", () => {
       files: {},
       want: "expected one of go.mod",
     },
+    {
+      name: "a Python project with an early template's private SDK",
+      files: {
+        "requirements.txt": "protobuf\n",
+        "fn.py": "import wasmfn\n",
+        "wasmfn.py": "class Fatal(Exception): ...\n",
+        build: "touch out/greeter.wasm\n",
+      },
+      want: /has wasmfn\.py, the private SDK.*docs\/upgrading\.md#/u,
+    },
+    {
+      name: "a TypeScript project with an early template's private SDK",
+      files: {
+        "package.json": {},
+        "src/wasmfn.ts": "export {};\n",
+        build: "touch out/greeter.wasm\n",
+      },
+      want: /has src\/wasmfn\.ts, the private SDK.*docs\/upgrading\.md#/u,
+    },
     { name: "a Go library", files: GO, want: "has no function" },
     {
       name: "two languages",
