@@ -5,15 +5,9 @@ the new values.yaml.
 */}}
 {{- define "function-wasm.values" -}}
 {{- $v := deepCopy (omit .Values "global") }}
-{{- /*
-A missing ID was set to null, unless the whole block is missing, or --reuse-values left only the user's
-keys in it. In that case the booleans that the same release added to values.yaml are missing too.
-*/}}
-{{- $pod := $v.podSecurityContext }}
-{{- $hasDefaults := or (kindIs "bool" (default dict $pod).runAsNonRoot) (kindIs "bool" (default dict $v.openshift).enabled) }}
-{{- if or (kindIs "invalid" $pod) (and $pod (not $hasDefaults)) }}
-{{- $_ := set $v "podSecurityContext" (default dict $pod) }}
-{{- include "function-wasm.addDefaults" (list $v.podSecurityContext (dict "runAsUser" 2000 "runAsGroup" 2000 "fsGroup" 2000)) }}
+{{- /* A missing ID was set to null, unless the whole block is missing. */}}
+{{- if kindIs "invalid" $v.podSecurityContext }}
+{{- $_ := set $v "podSecurityContext" (dict "runAsUser" 2000 "runAsGroup" 2000 "fsGroup" 2000) }}
 {{- end }}
 {{- include "function-wasm.removeNulls" $v }}
 {{- include "function-wasm.addDefaults" (list $v (include "function-wasm.defaults" . | fromYaml)) }}
