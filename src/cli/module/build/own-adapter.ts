@@ -42,7 +42,7 @@ export async function findOwnAdapter(
   if (description === null) return null;
   const { name, variables } = await manifestForScript(
     folder,
-    nameInScript(script),
+    nameInScript(folder, script),
   );
 
   async function build(env: Environment, out: OutputDir): Promise<string> {

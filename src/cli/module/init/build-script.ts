@@ -1,4 +1,8 @@
 /** Separates a project's settings from the rest of its build script, so that an upgrade keeps them. */
+import { join } from "node:path";
+
+import { FileError } from "../../files/error.js";
+import { shownPath } from "../shared/project-files.js";
 
 /** The script's path in a project. */
 export const BUILD_SCRIPT = "build";
@@ -13,8 +17,8 @@ const SIGNATURES: Readonly<Record<string, RegExp>> = {
 
 /** Overrides the module manifest's name. Empty in the templates. */
 const NAME_OVERRIDE = /(?<=^name=)(["']?)(?<name>[\w.-]*)\1(?: +#.*)?$/mu;
-/** Scripts from before that setting have the name in each path. */
-const LITERAL_OUTPUT = /\bout\/(?<name>[\w.-]+)\.wasm\b/gu;
+/** Also matches an edited setting, such as `name=$APP`. */
+const NAME_SETTING = /(?<![\w-])name=/u;
 
 /** The other values that `module init` sets for each project. */
 const SETTINGS = [
@@ -31,12 +35,18 @@ export function isTemplateScript(language: string, script: string): boolean {
   return SIGNATURES[language]?.test(script) ?? false;
 }
 
-/** The name that a script uses instead of the module manifest's, or null. */
-export function nameInScript(script: string): string | null {
-  const override = NAME_OVERRIDE.exec(script)?.groups?.["name"];
-  if (override !== undefined) return override === "" ? null : override;
-  // The first match is in a comment.
-  return [...script.matchAll(LITERAL_OUTPUT)].at(-1)?.groups?.["name"] ?? null;
+/**
+ * The name that a template's script uses instead of the module manifest's, or null.
+ * @throws FileError file-invalid if the script lacks the setting, because its output file is then unknown
+ */
+export function nameInScript(folder: string, script: string): string | null {
+  if (!NAME_SETTING.test(script))
+    throw new FileError(
+      "file-invalid",
+      `${shownPath(join(folder, BUILD_SCRIPT))} has no line \`name=\`, so its output file is unknown: rename the script, delete out/*.wasm, and run \`function-wasm module init\` there, which adds a script that names the module after wasmfn.yaml`,
+    );
+  const override = NAME_OVERRIDE.exec(script)?.groups?.["name"] ?? "";
+  return override === "" ? null : override;
 }
 
 /** Makes a template's script write `out/<name>.wasm`, whatever the module manifest specifies. */
@@ -51,13 +61,9 @@ export function overrideWarning(name: string): string {
 
 /** Removes everything that differs between the unmodified scripts of two projects. */
 export function withoutSettings(script: string): string {
-  const name = nameInScript(script) ?? "";
   return [NAME_OVERRIDE, ...SETTINGS].reduce(
     (text, setting) => text.replace(setting, ""),
-    script
-      .replaceAll(`out/${name}.wasm`, "out/.wasm")
-      .replace(`"${name} is built with Go`, '" is built with Go')
-      .replace(`"${name} needs Go`, '" needs Go'),
+    script,
   );
 }
 

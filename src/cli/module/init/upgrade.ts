@@ -69,7 +69,7 @@ export async function planUpgrade(
   const { files: history, version } = adapterOf(language);
   const isCurrent = await hasVersion(folder, language, version);
   const script = await readTemplateScript(folder, language);
-  const name = script === null ? null : nameInScript(script);
+  const name = script === null ? null : nameInScript(folder, script);
   const override = name === manifestName ? null : name;
   const wanted = await wantedFiles(folder, language, override, script);
 

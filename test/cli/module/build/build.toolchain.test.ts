@@ -284,7 +284,7 @@ describe("module build: a project's own build script", () => {
   const withScript = (script: string) =>
     project({
       "wasmfn/wasmfn.go": "",
-      build: `# wasmfn/build.go\r\n${script}\r\ntouch out/old.wasm\r\n`,
+      build: `# wasmfn/build.go\r\nname=old\r\n${script}\r\ntouch out/old.wasm\r\n`,
     });
 
   it("waits for another build, and names the upgrade of an old adapter", async () => {

@@ -11,7 +11,7 @@ async function builderEnv(env: Record<string, string>) {
   const dir = dirOf({
     "wasmfn/wasmfn.go": "",
     "wasmfn.yaml": "abi: 1\nname: a\n",
-    build: "# wasmfn/build.go\nenv > out/a.wasm",
+    build: "# wasmfn/build.go\nname=\nenv > out/a.wasm",
   });
   const { code, stderr } = await runModule(["build", dir], {
     env: { PATH: process.env["PATH"], XDG_CACHE_HOME: tempDir(), ...env },

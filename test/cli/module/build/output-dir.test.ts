@@ -6,6 +6,7 @@ import { runModule } from "../run-module.js";
 import { project } from "../../../support/harness/workspace.js";
 
 const SCRIPT = `# wasmfn/build.go
+name=
 out=\${WASMFN_OUTPUT_DIR:-out}
 cp wasmfn.yaml "$out"
 touch "$out/$WASMFN_MANIFEST_NAME.wasm" "$out/bundle.js"`;
@@ -21,7 +22,7 @@ function workspace() {
     ...functionIn("a"),
     ...functionIn("b"),
     ...functionIn("copy", "a"),
-    ...functionIn("old", "old", "# wasmfn/build.go"),
+    ...functionIn("old", "old", "# wasmfn/build.go\nname="),
     "mine/wasmfn.yaml": "",
   });
   const env = { PATH: process.env["PATH"], XDG_CACHE_HOME: project({}).dir };

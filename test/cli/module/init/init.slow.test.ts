@@ -27,28 +27,24 @@ const ADAPTERS = [
 
 describe("cli/module/init upgrades an adapter", () => {
   describe.each(ADAPTERS)("in $lang", ({ lang, folder, source }) => {
-    // These names also occur as ordinary words in the build scripts.
-    it.each(["build", "this"])(
-      "restores the files of a new project named %s, and then changes nothing",
-      async (name) => {
-        const { dir, current } = await oldProject(lang, name);
+    it("restores the files of a new project, and then changes nothing", async () => {
+      const { dir, current } = await oldProject(lang);
 
-        const first = await init(dir);
-        const second = await init(dir);
+      const first = await init(dir);
+      const second = await init(dir);
 
-        expect(first).toMatchObject({ code: 0 });
-        expect(first.stderr).toContain(`the ${lang} adapter is now version`);
-        expect(first.stdout).toContain(`module run out/${name}.wasm\n`);
-        expect(second.stderr).toMatch(/^module init: all files already exist/u);
-        expect(filesIn(dir)).toEqual({
-          ...current,
-          ...(lang === "rust" && {
-            "Cargo.toml": oldFiles(lang, name)["Cargo.toml"],
-          }),
-        });
-        expect(statSync(join(dir, "build")).mode & 0o100).toBe(0o100);
-      },
-    );
+      expect(first).toMatchObject({ code: 0 });
+      expect(first.stderr).toContain(`the ${lang} adapter is now version`);
+      expect(first.stdout).toContain("module run out/tags.wasm\n");
+      expect(second.stderr).toMatch(/^module init: all files already exist/u);
+      expect(filesIn(dir)).toEqual({
+        ...current,
+        ...(lang === "rust" && {
+          "Cargo.toml": oldFiles(lang)["Cargo.toml"],
+        }),
+      });
+      expect(statSync(join(dir, "build")).mode & 0o100).toBe(0o100);
+    });
 
     it("does not take CRLF or a byte order mark for an edit", async () => {
       const { dir, current } = await oldProject(lang);
@@ -125,27 +121,6 @@ describe("cli/module/init upgrades an adapter", () => {
     },
   );
 
-  it.each([
-    "name: renamed\n",
-    "name: My Tags\n",
-    "abi: 1\n",
-    '{"name":"tags"}',
-  ])(
-    "keeps the output file of an old build script when wasmfn.yaml is %j",
-    async (manifest) => {
-      const { dir, current } = await oldProject("go");
-      write(dir, { "wasmfn.yaml": manifest });
-
-      const { stderr, stdout } = await init(dir);
-
-      expect(stderr).toContain("warning: build writes out/tags.wasm");
-      expect(stdout).toContain("module run out/tags.wasm\n");
-      expect(filesIn(dir).build).toBe(
-        current.build.replace("\nname=\n", "\nname=tags\n"),
-      );
-    },
-  );
-
   it.each(['"other"', "'other' # as before"])(
     "keeps the build script's name=%s in an upgrade",
     async (value) => {
@@ -155,11 +130,47 @@ describe("cli/module/init upgrades an adapter", () => {
       const script = filesIn(dir).build;
       write(dir, { "wasmfn/VERSION": "go 0\n", build: withName(value) });
 
-      await init(dir);
+      const { stderr, stdout } = await init(dir);
 
+      expect(stderr).toContain("warning: build writes out/other.wasm");
+      expect(stdout).toContain("module run out/other.wasm\n");
       expect(filesIn(dir).build).toBe(withName("other"));
     },
   );
+
+  it.each([
+    ["go", "GOOS=wasip1 GOARCH=wasm go build -o out/old.wasm ."],
+    ["python", "python3 -m wasmfn.builder module out/old.wasm"],
+    ["rust", "cp target/wasm32-wasip1/release/function.wasm out/old.wasm"],
+    ["typescript", "node wasmfn/build.js module.mjs out/old.wasm"],
+  ])(
+    "refuses a %s build script without name=, as module build does, and replaces it once it is renamed",
+    async (lang, script) => {
+      const { dir } = await oldProject(lang);
+      write(dir, { build: script });
+      const before = filesIn(dir);
+
+      for (const command of ["init", "build"])
+        expect(await runModule([command, dir])).toMatchObject({
+          code: 2,
+          stderr: expect.stringMatching(/no line `name=`.*rename the script/u),
+        });
+      expect(filesIn(dir)).toEqual(before);
+
+      renameSync(join(dir, "build"), join(dir, "build.old"));
+      expect(await init(dir)).toMatchObject({ code: 0 });
+      expect(filesIn(dir).build).toContain("\nname=\n");
+    },
+  );
+
+  it("accepts a build script that computes its name", async () => {
+    const dir = await newProject("go");
+    const build = filesIn(dir).build.replace("\nname=\n", "\nname=${APP:-}\n");
+    write(dir, { build });
+
+    expect(await init(dir)).toMatchObject({ code: 0 });
+    expect(filesIn(dir).build).toBe(build);
+  });
 
   it("moves an edited obsolete file, without overwriting an earlier backup", async () => {
     const { dir } = await oldProject("python");
@@ -276,27 +287,27 @@ function init(...args: string[]) {
   return runModule(["init", ...args]);
 }
 
-async function newProject(lang: string, name = "tags") {
-  const dir = join(dirOf(), name);
+async function newProject(lang: string) {
+  const dir = join(dirOf(), "tags");
   expect(await init(dir, "--lang", lang)).toMatchObject({ code: 0 });
   return dir;
 }
 
 /** Creates a project without a version file, and with some files of released templates. */
-async function oldProject(lang: string, name = "tags") {
-  const dir = await newProject(lang, name);
+async function oldProject(lang: string) {
+  const dir = await newProject(lang);
   const current = filesIn(dir);
   rmSync(join(dir, lang === "rust" ? "src" : "", "wasmfn/VERSION"));
-  write(dir, oldFiles(lang, name));
+  write(dir, oldFiles(lang));
   return { dir, current };
 }
 
-function oldFiles(lang: string, name: string) {
+function oldFiles(lang: string) {
   const files = filesIn(join(root, "test/fixtures/old-adapters", lang));
   return Object.fromEntries(
     Object.entries(files).map(([path, text]) => [
       path.replace(/\.txt$/u, ""),
-      text.replaceAll("greeter", name),
+      text.replaceAll("greeter", "tags"),
     ]),
   );
 }
