@@ -26,12 +26,6 @@ func WarmUp(request []byte) Option {
 	return func() { warmUpJSON = request }
 }
 
-// SnapshotWithGrants keeps the snapshot for calls that are granted environment variables or /tmp. That is the default,
-// except in a module that is built with plain `go build`.
-func SnapshotWithGrants() Option {
-	return func() { snapshotWithGrants = true }
-}
-
 // warmUpRequest returns the encoded sample, which is empty if there is none.
 func warmUpRequest() ([]byte, error) {
 	if warmUpJSON == nil {

@@ -45,10 +45,9 @@ func Run(name string) {
 const main = (name: string) =>
   `package main\n\nimport "example.com/function-greeter/server"\n\nfunc main() { server.Run("${name}") }\n`;
 
-/** The manual's file with arguments, and an option that released projects pass. */
+/** The manual's file with arguments. */
 const MODULE_GO = /```go\n(.*?)```/su
   .exec(textOf("docs/migration.md"))[1]
-  .replace("(main, ", "(main, wasmfn.SnapshotWithGrants(), ")
   .replace("github.com/example/function-hello", "example.com/function-greeter");
 
 describe.skipIf(missingTool("go"))("module build: Go", () => {
