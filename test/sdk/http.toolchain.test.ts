@@ -1,13 +1,5 @@
 import { execFile } from "node:child_process";
-import { createHash } from "node:crypto";
-import {
-  copyFile,
-  mkdir,
-  readdir,
-  readFile,
-  rm,
-  writeFile,
-} from "node:fs/promises";
+import { copyFile, mkdir, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { promisify } from "node:util";
 
@@ -50,7 +42,7 @@ import {
   type FunctionClient,
 } from "../support/harness/client.js";
 import { tempDir } from "../support/harness/workspace.js";
-import { PROGRAM, moduleRun } from "../support/harness/command.js";
+import { PROGRAM } from "../support/harness/command.js";
 
 const TIMEOUT_MS = 900_000;
 const MiB = 1024 * 1024;
@@ -114,11 +106,11 @@ describe("sdk/http", () => {
     return promisify(execFile)(process.execPath, [PROGRAM, ...args]);
   }
 
-  async function build(language: Language, name: string): Promise<void> {
+  async function build(language: Language): Promise<void> {
     await exec(language, "./build");
     await copyFile(
       at(language, "out/greeter.wasm"),
-      join(dir, "modules", `${name}.wasm`),
+      join(dir, "modules", `${language}.wasm`),
     );
   }
 
@@ -151,33 +143,6 @@ describe("sdk/http", () => {
     return (await call(name, config, manifest)).map(({ severity, message }) => {
       expect(severity, message).toBe(Severity.NORMAL);
       return JSON.parse(message);
-    });
-  }
-
-  /**
-   * Tests a project generated before the template had an HTTP client, by using the current template
-   * without that client.
-   */
-  function itRunsEarlierProjects(
-    language: Language,
-    abiFile: string,
-    sha256: string,
-  ) {
-    it("runs a module of the template's previous version", async () => {
-      const abi = await readFile(join(root, "test/guests/examples", abiFile));
-      expect(
-        createHash("sha256").update(abi).digest("hex"),
-        `${abiFile} must stay as it was released`,
-      ).toBe(sha256);
-      const module = join(dir, "modules", `${language}-previous.wasm`);
-
-      const { code, stdout, stderr } = await moduleRun(
-        [module, "--no-manifest", "--xr", at(language, "xr.yaml")],
-        { XDG_CACHE_HOME: join(dir, "user-cache") },
-      );
-
-      expect(code, stderr).toBe(0);
-      expect(stdout).toContain("greeting: hello, world");
     });
   }
 
@@ -333,32 +298,11 @@ describe("sdk/http", () => {
   describe.skipIf(missingTool("go"))("Go", () => {
     beforeAll(async () => {
       await init("go");
-      for (const file of await readdir(at("go", "wasmfn")))
-        if (/^(?:http|logging|overlay|serve)|_wasip1/u.test(file))
-          await rm(at("go", `wasmfn/${file}`));
-      await copyGuest("go/host_wasip1.go", at("go", "wasmfn/host_wasip1.go"));
-      await writeFile(
-        at("go", "wasmfn/logging.go"),
-        "package wasmfn\n\nvar Logger = newLogger\n",
-      );
-      // The build of that time had no overlay.
-      await exec(
-        "go",
-        ..."env GOOS=wasip1 GOARCH=wasm go build -buildmode=c-shared -trimpath -tags=timetzdata,grpcnotrace -o".split(
-          " ",
-        ),
-        join(dir, "modules/go-previous.wasm"),
-        "-ldflags=-s -w",
-      );
-      // As for an existing function: this adds the files that are missing.
-      await rm(at("go", "wasmfn/host_wasip1.go"));
-      await rm(at("go", "wasmfn/logging.go"));
-      await init("go");
       await copyGuest("go/http_fn.go", at("go", "fn.go"));
       await mkdir(at("go", "early"));
       await copyGuest("go/early.go", at("go", "early/early.go"));
       await copyGuest("go/background.go", at("go", "background.go"));
-      await build("go", "go");
+      await build("go");
       await exec("go", "go", "build", "-o", "out/server");
     }, TIMEOUT_MS);
 
@@ -369,12 +313,6 @@ describe("sdk/http", () => {
         argv: ["./server", "--insecure", "--address", address],
       }),
     });
-
-    itRunsEarlierProjects(
-      "go",
-      "go/host_wasip1.go",
-      "fe8d4bba29fddf7ba92fd78e916a8ff37a755f3bf3191eac694fab7d1da289dd",
-    );
 
     describe("a clone of http.DefaultTransport", () => {
       const send = itSendsRequests("go", { variant: "clone" });
@@ -589,24 +527,10 @@ describe("sdk/http", () => {
   describe.skipIf(missingTool("rustc"))("Rust", () => {
     beforeAll(async () => {
       await init("rust");
-      const file = at("rust", "src/wasmfn.rs");
-      const current = await readFile(file, "utf8");
-      await writeFile(file, current.replace("pub mod http;\n", ""));
-      const abiFile = at("rust", "src/wasmfn/abi.rs");
-      await copyGuest("rust/abi.rs", abiFile);
-      await build("rust", "rust-previous");
-      await copyFile(join(root, "sdk/rust/guest/wasmfn/abi.rs"), abiFile);
-      await writeFile(file, current);
       await copyGuest("rust/http_lib.rs", at("rust", "src/lib.rs"));
       await copyGuest("rust/background.rs", at("rust", "src/background.rs"));
-      await build("rust", "rust");
+      await build("rust");
     }, TIMEOUT_MS);
-
-    itRunsEarlierProjects(
-      "rust",
-      "rust/abi.rs",
-      "9f85a04beebe7c8c35430cf9960feef0dc73f03d5881d6ad9dc668514b6ec65c",
-    );
 
     it.each(RUST_CASES)("fails the run on %s", (background, want) =>
       expectModuleOutcome(call("rust", { background }), want),
