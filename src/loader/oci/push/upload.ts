@@ -72,8 +72,8 @@ export interface PushDependencies {
 /**
  * Pushes an artifact: first its blobs, then its manifest under the tag or digest. If the tag
  * already points to the artifact, only missing blobs are pushed. If it points to an artifact with
- * the same layers, nothing is pushed, because earlier versions wrote the publication time into
- * every artifact.
+ * the same layers, nothing is pushed, so a push can be repeated with another
+ * `SOURCE_DATE_EPOCH`.
  * @param files.modulePath the file that contains the module layer
  * @throws LoaderError registry-refused, including when the tag points to another manifest and
  * `overwrite` is off; digest-mismatch if it points to another manifest after the push;

@@ -227,7 +227,6 @@ requires:
   it("treats an artifact that differs only in its creation time as already published", async () => {
     const dir = dirOf({ "greeter.wasm": WASM, "wasmfn.yaml": MANIFEST });
     const argv = [join(dir, "greeter.wasm"), target("v1")];
-    // Earlier versions stored the time of publication in the artifact.
     const earlier = await push([...argv, "--annotation=team=a"]);
     const digest = digestOf("v1");
     const env = { SOURCE_DATE_EPOCH: "" };
