@@ -57,7 +57,7 @@ export async function buildFunction(
   if (plan === undefined)
     throw new FileError(
       "file-invalid",
-      `${shownPath(path)} lacks the template's build script: run \`function-wasm module init\` there to restore it`,
+      `${shownPath(path)} lacks the template's build script: run \`function-wasm module init .\` there to restore it`,
     );
   const {
     name,

@@ -50,7 +50,7 @@ export async function findOwnAdapter(
     if (!isDefault && !script.includes(OUTPUT_VARIABLE))
       throw new FileError(
         "file-invalid",
-        `--output-dir: ${shownPath(join(folder, BUILD_SCRIPT))} can write only to out/: upgrade it with \`function-wasm module init\``,
+        `--output-dir: ${shownPath(join(folder, BUILD_SCRIPT))} can write only to out/: upgrade it with \`function-wasm module init .\``,
       );
     await runBuilder(["bash", "-c", script, "./build"], {
       cwd: folder,
@@ -95,6 +95,6 @@ function describeVersion(
   const copy = `the project's own ${language} adapter (${shown})`;
   const current = adapterOf(language).version;
   return (version ?? 0) < current
-    ? `${copy}; \`function-wasm module init\` upgrades it to version ${current}`
+    ? `${copy}; \`function-wasm module init .\` upgrades it to version ${current}`
     : copy;
 }

@@ -43,7 +43,7 @@ export function nameInScript(folder: string, script: string): string | null {
   if (!NAME_SETTING.test(script))
     throw new FileError(
       "file-invalid",
-      `${shownPath(join(folder, BUILD_SCRIPT))} has no line \`name=\`, so its output file is unknown: rename the script, delete out/*.wasm, and run \`function-wasm module init\` there, which adds a script that names the module after wasmfn.yaml`,
+      `${shownPath(join(folder, BUILD_SCRIPT))} has no line \`name=\`, so its output file is unknown: rename the script, delete out/*.wasm, and run \`function-wasm module init .\` there, which adds a script that names the module after wasmfn.yaml`,
     );
   const override = NAME_OVERRIDE.exec(script)?.groups?.["name"] ?? "";
   return override === "" ? null : override;

@@ -297,7 +297,7 @@ describe("module build: a project's own build script", () => {
     );
 
     expect(output).toContain(
-      "(unversioned); `function-wasm module init` upgrades it",
+      "(unversioned); `function-wasm module init .` upgrades it",
     );
     expect(output.match(/^out\/old\.wasm$/gmu)).toHaveLength(2);
   });
