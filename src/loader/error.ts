@@ -35,7 +35,7 @@ export type LoaderErrorCode =
   | "still-resolving"
   /** An outage: see `transport/outage.ts`. No other code allows a fallback to stale data. */
   | "registry-unreachable"
-  /** The server's certificate failed verification. */
+  /** The certificate failed verification, or the TLS handshake failed. */
   | "tls-failed"
   /** The URL uses plain HTTP for a host that is neither loopback nor in --insecure-registry. */
   | "plain-http-refused"
