@@ -59,7 +59,7 @@ export async function copyFiles(
     "blobs",
     downloads.blobs,
     peers,
-    (peer) => peer.blobs ?? [],
+    (peer) => peer.blobs,
   );
   // Most modules run with only their records and their code. Their blobs are needed only for
   // another compile, as on a later replica with other CPU features, so they follow the tar layers.
@@ -106,9 +106,8 @@ async function missingModules(
   const present = new Set(cached.map(({ name }) => name));
   const jobs = new Map<Digest, Job>();
   for (const offer of offers) {
-    const { ageMs, digest, name, sizeBytes } = offer.file;
-    // Earlier releases offer an empty file for a failure, which may have been transient.
-    if (present.has(name) || sizeBytes === 0) continue;
+    const { ageMs, digest, name } = offer.file;
+    if (present.has(name)) continue;
     const job = jobs.get(digest);
     const files = new Map(job?.files);
     files.set(name, [...(files.get(name) ?? []), offer]);

@@ -76,7 +76,6 @@ async function recordsOf(
   peer: Peer,
   options: RecordOptions,
 ): Promise<PeerRecord[] | null> {
-  if (peer.blobs === null) return [];
   try {
     const text = await downloadText({
       peer: peer.address,

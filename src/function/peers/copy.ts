@@ -49,10 +49,8 @@ export async function copyFromPeers(given: CopyOptions): Promise<void> {
     const reason = `its code is for other CPU features or engine settings: expected ${files.compatibilityHash}, got ${quoted(hash)}`;
     logFailure(address, new Error(reason), options);
   }
-  // An earlier release lists everything in its first index.
-  const withMore = peers.filter(({ selection }) => selection === "in-use");
   const exited = new Set<PeerAddress>();
-  for (const { address } of withMore)
+  for (const { address } of peers)
     holdLease({ peer: address, key, signal }, () => exited.add(address));
   logger.info(
     { ...(await copy(peers, "in-use", options)), elapsedMs: elapsedMs() },
@@ -60,7 +58,7 @@ export async function copyFromPeers(given: CopyOptions): Promise<void> {
   );
 
   async function copyUnused(): Promise<void> {
-    const healthy = withMore.filter(({ failures }) => failures < MAX_FAILURES);
+    const healthy = peers.filter(({ failures }) => failures < MAX_FAILURES);
     if (healthy.length === 0 || signal.aborted) return;
     const unused = { ...options, exited };
     const rest = await Promise.all(

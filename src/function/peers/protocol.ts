@@ -6,8 +6,7 @@
  * - `GET /v1/records` returns the small files of the download cache.
  * - `GET /v1/lease` never responds. While it is open, the peer delays its shutdown.
  *
- * The `selection` header limits the index and the records to the modules in use. Earlier releases
- * neither send nor read it.
+ * The `selection` header limits the index and the records to the modules in use.
  */
 import { hkdfSync } from "node:crypto";
 
@@ -40,7 +39,7 @@ export const MAX_RECORD_BYTES = 16 * 1024 * 1024;
 /** JSON and base64 less than double the size of a record. */
 export const MAX_RECORDS_RESPONSE_BYTES = 2 * MAX_RECORD_BYTES;
 
-/** How long a client waits for a response. Earlier releases wait no longer for any. */
+/** How long a client waits for a response. */
 export const RESPONSE_TIMEOUT_MS = 5_000;
 /** How long it waits for the selection `all`, for which the peer scans its whole cache. */
 export const SCAN_TIMEOUT_MS = 20_000;
@@ -58,8 +57,8 @@ export interface PeerIndex<File = IndexEntry> {
   readonly compatibilityHash: string;
   /** Compiled code. */
   readonly files: readonly File[];
-  /** Downloaded modules and layers. Null for an earlier release, which serves no records either. */
-  readonly blobs: readonly File[] | null;
+  /** Downloaded modules and layers. */
+  readonly blobs: readonly File[];
   readonly selection: Selection;
   /** Whether the files, or the records in use, exceed the limits of the protocol. */
   readonly isTruncated: boolean;
@@ -100,6 +99,8 @@ export function parseIndex(text: string): PeerIndex<OfferedFile> {
   if (!isJsonObject(index)) throw malformed;
   const compatibilityHash = member(index, "compatibilityHash");
   if (typeof compatibilityHash !== "string") throw malformed;
+  const selection = member(index, "selection");
+  if (selection !== "in-use" && selection !== "all") throw malformed;
 
   function filesIn(
     list: JsonValue,
@@ -118,12 +119,11 @@ export function parseIndex(text: string): PeerIndex<OfferedFile> {
       });
   }
 
-  const blobs = member(index, "blobs");
   return {
     compatibilityHash,
     files: filesIn(member(index, "files"), digestOfArtifact),
-    blobs: blobs === null ? null : filesIn(blobs, digestOfBlob),
-    selection: member(index, "selection") === "in-use" ? "in-use" : "all",
+    blobs: filesIn(member(index, "blobs"), digestOfBlob),
+    selection,
     isTruncated: member(index, "isTruncated") === true,
   };
 }

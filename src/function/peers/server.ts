@@ -96,13 +96,12 @@ async function respond(
   }
   // A scan sends nothing for longer than the listener's idle timeout.
   response.setTimeout(SCAN_TIMEOUT_MS);
-  const requested = headers[SELECTION_HEADER];
-  const selection = requested === "in-use" ? "in-use" : "all";
+  const selection = headers[SELECTION_HEADER] === "in-use" ? "in-use" : "all";
   if (url === CODE_PATH)
     response.end(JSON.stringify(await offer.index(selection)));
   else if (url === RECORDS_PATH) {
     const timeoutMs =
-      requested === "all" ? SCAN_TIMEOUT_MS : RESPONSE_TIMEOUT_MS;
+      selection === "all" ? SCAN_TIMEOUT_MS : RESPONSE_TIMEOUT_MS;
     // Omit unused records rather than let the client time out.
     const signal = AbortSignal.timeout(timeoutMs / 2);
     response.end(JSON.stringify(await offer.records(selection, signal)));

@@ -13,6 +13,7 @@ import {
   FINISHED,
   HELLO,
   listen,
+  peerWithIndex,
   scriptedPeer,
   useReplicas,
 } from "./replicas.js";
@@ -31,19 +32,16 @@ describe("peers: a missing, slow or faulty peer", () => {
     const [code, otherCode] = [module, other].map(({ file }) =>
       readFileSync(join(healthy.codeDir, file)),
     );
-    const index = (...names: string[]) =>
-      JSON.stringify({
-        compatibilityHash: basename(healthy.codeDir),
-        files: names.map((name) => ({
-          name,
-          sizeBytes: code.length,
-          ageMs: 0,
-        })),
-      });
+    const index = (...names: string[]) => ({
+      compatibilityHash: basename(healthy.codeDir),
+      files: names.map((name) => ({
+        name,
+        sizeBytes: code.length,
+        ageMs: 0,
+      })),
+    });
     const offering = (send: (response: ServerResponse) => void) =>
-      scriptedPeer(({ url }, response) =>
-        url?.endsWith("/") ? response.end(index(module.file)) : send(response),
-      );
+      peerWithIndex(index(module.file), send);
     return { healthy, module, code, otherCode, index, offering };
   }
 
@@ -67,7 +65,7 @@ describe("peers: a missing, slow or faulty peer", () => {
       "status 500": [await offering((one) => one.writeHead(500).end())],
       "index is malformed": [
         await scriptedPeer((_, response) => response.end("<html>")),
-        await scriptedPeer((_, response) => response.end(index("../key"))),
+        await peerWithIndex(index("../key")),
       ],
       ECONNREFUSED: [healthy.peer],
     };
@@ -146,9 +144,7 @@ describe("peers: a missing, slow or faulty peer", () => {
   });
 
   it("copies nothing from a peer with different CPU features", async () => {
-    const peer = await scriptedPeer((_, response) =>
-      response.end(JSON.stringify({ compatibilityHash: "other", files: [] })),
-    );
+    const peer = await peerWithIndex({ compatibilityHash: "other" });
 
     const next = await start(["--peers", peer]);
 
@@ -160,9 +156,7 @@ describe("peers: a missing, slow or faulty peer", () => {
   it("stops requesting files from a peer after three failures", async () => {
     const { index } = await faultyOnly();
     const names = [..."abcdef"].map((digit) => `sha256-${digit.repeat(64)}`);
-    const peer = await scriptedPeer(({ url }, response) =>
-      response.end(url?.endsWith("/") ? index(...names) : ""),
-    );
+    const peer = await peerWithIndex(index(...names));
 
     const next = await start(["--peers", peer]);
 

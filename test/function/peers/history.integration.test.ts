@@ -15,6 +15,7 @@ import {
   FAILED,
   FINISHED,
   HELLO,
+  peerWithIndex,
   PSK,
   type Replica,
   scriptedPeer,
@@ -119,7 +120,7 @@ describe("peers: a replica with a long history", () => {
     },
   );
 
-  it("lists the records in use first for an earlier release, however small the others are", async () => {
+  it("lists the records in use first, however small the others are", async () => {
     const { cacheDir, old } = await oldReplica();
     const name = `signatures/${"0".repeat(64)}.json`;
     writeFileSync(join(cacheDir, name), "{}");
@@ -129,22 +130,11 @@ describe("peers: a replica with a long history", () => {
       return JSON.parse(await downloadText(request)).map((one) => one.name);
     };
 
-    const [inUse, all] = [await namesOf("in-use"), await namesOf(undefined)];
+    const [inUse, all] = [await namesOf("in-use"), await namesOf("all")];
 
     expect(all).toHaveLength(2 * inUse.length + 1);
     expect(all.slice(0, inUse.length).sort()).toEqual(inUse.sort());
     expect(all.at(-1)).toBe(name);
-  });
-
-  it("copies everything before it is ready from a peer that ignores the selection", async () => {
-    const { old, unused } = await oldReplica();
-    const peer = await proxyFor(old, ({ path }) => ({ path }));
-
-    const next = await start(["--peers", peer]);
-
-    expect((await next.call(unused.step)).messages).toEqual(HELLO);
-    expect(next.lines(FINISHED)).toMatchObject([{ copied: 2, failed: 0 }]);
-    expect(next.lines(FAILED)).toEqual([]);
   });
 
   it.each(["/v1/records", "/v1/blobs/"])(
@@ -152,13 +142,15 @@ describe("peers: a replica with a long history", () => {
     async (failing) => {
       const old = await start();
       await old.call((await publish("live")).step);
-      const peer = await proxyFor(old, ({ path }) => ({
+      const peer = await proxyFor(old, ({ path, selection }) => ({
+        selection,
         path: path.startsWith(failing) ? "/missing" : path,
       }));
 
       const next = await start(["--peers", peer]);
 
-      expect(await failedCopies(next)).toBe(1);
+      expect(next.lines(FINISHED)).toMatchObject([{ failed: 1 }]);
+      expect(await failedCopies(next)).toBeGreaterThan(0);
     },
   );
 
@@ -167,10 +159,7 @@ describe("peers: a replica with a long history", () => {
       { name: `sha256-${"a".repeat(64)}`, sizeBytes: 2 ** 30, ageMs: YEAR_MS },
     ];
     for (const isTruncated of [true, false]) {
-      const index = { compatibilityHash: "", files: [], blobs, isTruncated };
-      const peer = await scriptedPeer(({ url }, response) =>
-        response.end(JSON.stringify(url === "/v1/code/" ? index : [])),
-      );
+      const peer = await peerWithIndex({ blobs, isTruncated });
 
       const next = await start(["--peers", peer, "--max-cache-size", "1"]);
 

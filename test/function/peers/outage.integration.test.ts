@@ -12,8 +12,10 @@ import {
   FAILED,
   FINISHED,
   HELLO,
+  peerWithIndex,
   PSK,
   scriptedPeer,
+  UNUSED_FINISHED,
   useReplicas,
 } from "./replicas.js";
 
@@ -156,6 +158,7 @@ describe("peers: a rolling restart during a registry outage", () => {
 
     const [host, port] = old.peer.split(":");
     const otherCpu = await scriptedPeer(({ url: path }, response) => {
+      if (path === "/v1/lease") return;
       const request = { key: PSK, path, maxBytes: Infinity, signal: undefined };
       const peer = { host, port: Number(port) };
       if (path !== "/v1/code/") void download({ ...request, peer }, response);
@@ -168,6 +171,7 @@ describe("peers: a rolling restart during a registry outage", () => {
     const next = await start(["--peers", otherCpu]);
 
     expect(next.lines(FINISHED)).toMatchObject([{ copied: 0, blobs: 1 }]);
+    await next.logged(UNUSED_FINISHED);
     expect((await next.call(step)).messages).toEqual(HELLO);
   });
 
@@ -181,13 +185,9 @@ describe("peers: a rolling restart during a registry outage", () => {
     const { codeDir } = await start();
     const index = {
       compatibilityHash: basename(codeDir),
-      files: [],
       blobs: [{ name, sizeBytes: 1, ageMs: 0 }],
     };
-    const responses = { "/v1/code/": index, "/v1/records": records };
-    const peer = await scriptedPeer(({ url }, response) =>
-      response.end(JSON.stringify(responses[url]) ?? "x"),
-    );
+    const peer = await peerWithIndex(index, (one) => one.end("x"), records);
     const key = readFileSync(join(programs.dir(), "key"));
 
     const next = await start(["--peers", peer]);

@@ -132,11 +132,17 @@ describe("peers: DNS", () => {
   });
 });
 
+const EMPTY_INDEX = {
+  compatibilityHash: "h",
+  files: [],
+  blobs: [],
+  selection: "all",
+};
+
 describe("peers: index", () => {
   const name = fc.stringMatching(/^sha256-[0-9a-f]{64}(\.snapshot)?$/u);
   const entry = fc.record({ name, sizeBytes: fc.nat(), ageMs: fc.nat() });
-  const indexOf = (files: unknown) =>
-    JSON.stringify({ compatibilityHash: "h", files });
+  const indexOf = (files: unknown) => JSON.stringify({ ...EMPTY_INDEX, files });
 
   it("parses every valid index", () => {
     fc.assert(
@@ -209,12 +215,12 @@ describe("peers: records", () => {
 });
 
 describe("peers: malformed responses", () => {
-  it.each([null, { files: [] }, { compatibilityHash: "a", files: 1 }])(
-    "refuses the index %j",
-    (index) => {
-      expect(() => parseIndex(JSON.stringify(index))).toThrow("malformed");
-    },
-  );
+  it.each([
+    null,
+    ...Object.keys(EMPTY_INDEX).map((key) => ({ ...EMPTY_INDEX, [key]: null })),
+  ])("refuses the index %j", (index) => {
+    expect(() => parseIndex(JSON.stringify(index))).toThrow("malformed");
+  });
 
   it.each([
     "{}",

@@ -2,7 +2,7 @@
 import { randomBytes } from "node:crypto";
 import { once } from "node:events";
 import { readdirSync, writeFileSync } from "node:fs";
-import type { RequestListener } from "node:http";
+import type { RequestListener, ServerResponse } from "node:http";
 import { createServer, type ServerOptions } from "node:https";
 import type { Server, Socket } from "node:net";
 import { join } from "node:path";
@@ -105,6 +105,23 @@ export function scriptedPeer(
   tls: ServerOptions = { ...TLS_OPTIONS, pskCallback: () => PSK },
 ): Promise<string> {
   return listen(createServer(tls, listener));
+}
+
+/** Starts a peer that has the files of `index` in use, and no others. `sendFile` serves them. */
+export function peerWithIndex(
+  index: object,
+  sendFile: (response: ServerResponse) => void = (response) => response.end(),
+  records: object[] = [],
+): Promise<string> {
+  return scriptedPeer(({ headers: { selection }, url }, response) => {
+    const empty = { compatibilityHash: "", files: [], blobs: [], selection };
+    const isInUse = selection === "in-use";
+    if (url === "/v1/code/")
+      response.end(JSON.stringify(isInUse ? { ...empty, ...index } : empty));
+    else if (url === "/v1/records")
+      response.end(JSON.stringify(isInUse ? records : []));
+    else if (url !== "/v1/lease") sendFile(response);
+  });
 }
 
 /** Listens until the test ends. */
