@@ -31,6 +31,7 @@ export {
   startPeerServer,
 } from "./peers/index.js";
 export { type ChosenModule, prepareModule } from "./prepare-module.js";
+export { RECORDER_BYTES } from "./recording/memory-guard.js";
 export { createRecorder } from "./recording/recorder.js";
 export { redactSecrets } from "./recording/redact.js";
 export {

@@ -11,6 +11,7 @@ import {
   largestCompilableBytes,
   NO_BUDGET,
 } from "../engine/index.js";
+import { RECORDER_BYTES } from "../function/index.js";
 import type { Settings } from "./settings.js";
 
 const MIB = 1024 * 1024;
@@ -18,8 +19,6 @@ const GIB = 1024 * MIB;
 
 /** Node.js, the policy workers and the metadata of loaded modules. */
 const RUNTIME_BYTES = 200 * MIB;
-/** The recorder's worker thread, without its queue. */
-const RECORDER_BYTES = 170 * MIB;
 /** A request and its response are copied several times, and freed only by garbage collection. */
 const COPIES_PER_REQUEST = 4;
 /** A slot's stack, its host memory allowance, and the pages that the pool keeps resident. */

@@ -8,6 +8,9 @@ const KIND = "RecordedRequest";
 const GAP_KIND = "UnrecordedRequest";
 const VERSION = 1;
 
+/** `module run --request` reads files of up to 16 MiB. */
+export const MAX_RECORDING_BYTES = 16 * 1024 * 1024;
+
 /** Identifies a recorded request, or an unrecorded one (a {@link RecordingGap}). */
 export interface RequestHeader {
   /** UTC, in the format of `Date.toISOString`. */

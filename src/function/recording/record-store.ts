@@ -77,17 +77,17 @@ export function createRecordStore(options: RecordStoreOptions): RecordStore {
     openRecordDir(dir);
     const found = readdirSync(dir).flatMap((name) => {
       const stats = lstatSync(path.join(dir, name), { throwIfNoEntry: false });
-      return stats?.isFile() === true ? [{ name, stats }] : [];
+      if (stats?.isFile() !== true) return [];
+      return [{ name, size: stats.size, timeMs: Math.round(stats.mtimeMs) }];
     });
     owners.clear();
     totalBytes = 0;
-    found.sort((a, b) => a.stats.mtimeMs - b.stats.mtimeMs);
-    for (const { name, stats } of found) {
-      const timeMs = Math.round(stats.mtimeMs);
+    found.sort((a, b) => a.timeMs - b.timeMs);
+    for (const { name, size, timeMs } of found) {
       const owner = RECORD_NAME.exec(name)?.groups?.["owner"];
       const isExpired = GAP_FILE.test(name) && nowMs - timeMs > GAP_LIFETIME_MS;
       if (owner !== undefined)
-        add(owner, name, { bytes: diskUsage(stats.size), timeMs });
+        add(owner, name, { bytes: diskUsage(size), timeMs });
       else if (isExpired || isLeftover(name, timeMs, nowMs))
         rmSync(path.join(dir, name), { force: true });
     }
@@ -178,10 +178,15 @@ export function openRecordDir(dir: string): void {
   accessSync(dir, constants.W_OK | constants.X_OK);
 }
 
-/** Returns null if the file is missing or corrupt. */
+/**
+ * Returns null if the file is missing or corrupt. It does not parse the request, which is the last
+ * field and could exhaust the memory of every write that evicts it.
+ */
 function readHeader(file: string): RequestHeader | null {
   try {
-    const value = JSON.parse(readFileSync(file, "utf8")) as JsonValue;
+    const content = readFileSync(file);
+    const head = content.toString("utf8", 0, content.indexOf(',"request":'));
+    const value = JSON.parse(`${head},"request":{}}`) as JsonValue;
     const parsed = parseRecordedRequest(value);
     return parsed.kind === "ok" ? headerOf(parsed.value) : null;
   } catch {

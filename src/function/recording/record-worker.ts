@@ -1,29 +1,41 @@
 /**
- * Entry point of the worker thread that redacts and writes recorded requests. Nothing imports it;
- * `record-thread.ts` starts it by file name.
+ * Entry point of the child process that redacts and writes recorded requests. Nothing imports it;
+ * `record-process.ts` starts it by file name.
  */
-import { parentPort, workerData } from "node:worker_threads";
+import { writeFileSync } from "node:fs";
 
 import { errnoOf, errorText } from "../../common/errors.js";
-import { serializeRecording, type RequestHeader } from "./format.js";
+import {
+  MAX_RECORDING_BYTES,
+  serializeRecording,
+  type RequestHeader,
+} from "./format.js";
+import { startMemoryGuard } from "./memory-guard.js";
 import { redactSecrets } from "./redact.js";
 import { createRecordStore, type RecordStoreOptions } from "./record-store.js";
-import type { RecordJob, RecordReply, RecordResult } from "./record-thread.js";
+import type { RecordJob, RecordReply, RecordResult } from "./record-process.js";
 import { requestJson } from "../secrets/request-json.js";
 
-const options = workerData as RecordStoreOptions;
-/** `module run --request` reads files of up to 16 MiB. */
-const maxContentBytes = Math.min(16 * 1024 * 1024, options.maxBytes);
+const options = JSON.parse(process.argv[2] ?? "") as RecordStoreOptions;
+const maxContentBytes = Math.min(MAX_RECORDING_BYTES, options.maxBytes);
 
+try {
+  // V8 aborts at the heap limit, and a core dump would contain the request's secrets.
+  writeFileSync("/proc/self/coredump_filter", "0");
+} catch {
+  // Only Linux has this setting.
+}
+
+const guarded = await startMemoryGuard();
 const store = createRecordStore(options);
 
-parentPort?.on("message", (job: RecordJob) => {
+process.on("message", (job: RecordJob) => {
   const before = performance.eventLoopUtilization();
   const evicted: RequestHeader[] = [];
-  const result = record(job, evicted);
+  const result = guarded(() => record(job, evicted));
   const { active: busyMs } = performance.eventLoopUtilization(before);
   const reply: RecordReply = { result, busyMs, evicted };
-  parentPort?.postMessage(reply);
+  process.send?.(reply);
 });
 
 function record(

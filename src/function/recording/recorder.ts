@@ -18,6 +18,7 @@ import { CpuBudget } from "./cpu-budget.js";
 import {
   type GapReason,
   GAP_LIFETIME_MS,
+  MAX_RECORDING_BYTES,
   type RecordedOutcome,
   type RequestHeader,
 } from "./format.js";
@@ -28,7 +29,11 @@ import {
   type Priority,
 } from "./pending-requests.js";
 import { openRecordDir, type RecordStoreOptions } from "./record-store.js";
-import { createRecordThread, type RecordResult } from "./record-thread.js";
+import {
+  createRecordProcess,
+  type RecordReply,
+  type RecordResult,
+} from "./record-process.js";
 import {
   hashInput,
   identify,
@@ -86,6 +91,15 @@ const minRequestBytes = 8 * 1024;
 const debounceMs = 1_000;
 const retryAfterMs = 10_000;
 const maxKnownSteps = 20_000;
+/** The reply for a request that is not sent to the child, because sending copies it. */
+const TOO_LARGE: RecordReply = {
+  result: {
+    kind: "refused",
+    reason: `it has more than ${MAX_RECORDING_BYTES} bytes`,
+  },
+  busyMs: 0,
+  evicted: [],
+};
 
 /**
  * Writes requests to a directory, one at a time and off the event loop. A request is urgent if its
@@ -100,14 +114,14 @@ export function createRecorder(
 ): Recorder {
   const { dir } = options;
   requireRecordDir(dir);
-  const thread = createRecordThread(options, clock);
+  const writer = createRecordProcess(options, clock);
   const gaps = createGapFile(dir, clock);
   const pending = new PendingRequests<Queued>(options.maxBytes / 2);
   const budgets = {
     urgent: new CpuBudget(0.05, 60_000, clock),
     refresh: new CpuBudget(0.01, 1_000, clock),
   };
-  /** The version that was last sent to the worker thread, by key. */
+  /** The version that was last sent to the child process, by key. */
   const versions = new LRUCache<string, Version>(entryLimit(maxKnownSteps));
   const countSkipped = (): void => metrics.requestRecorded("skipped");
   const logError = (err: unknown): void =>
@@ -175,11 +189,12 @@ export function createRecorder(
     try {
       pending.delete(priority, key);
       const header = headerFor(value);
-      const { digest, outcome } = value.executed;
+      const { bytes, digest, outcome, request } = value.executed;
       versions.set(key, { digest, outcome, generation: header.generation });
-      // Copy the bytes, because their buffer is transferred to the worker thread.
-      const bytes = new Uint8Array(value.executed.bytes());
-      const reply = await thread.write({ header, outcome, bytes });
+      const reply =
+        request.bytes.length > MAX_RECORDING_BYTES
+          ? TOO_LARGE
+          : await writer.write({ header, outcome, bytes: bytes() });
       const { kind } = reply.result;
       budgets[priority].spend(reply.busyMs);
       metrics.requestRecorded(kind);
@@ -243,7 +258,7 @@ export function createRecorder(
     async close() {
       isClosed = true;
       clearTimeout(timer);
-      await thread.close();
+      await writer.close();
       await gaps.close();
     },
   };

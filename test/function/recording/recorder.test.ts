@@ -1,8 +1,11 @@
+import { fork } from "node:child_process";
 import { once } from "node:events";
-import { Worker } from "node:worker_threads";
+import { readFileSync } from "node:fs";
 
 import { expect, it, onTestFinished } from "vitest";
 
+import { serializeRecording } from "../../../src/function/recording/format.js";
+import { createRecordStore } from "../../../src/function/recording/record-store.js";
 import { createRecorder } from "../../../src/function/recording/recorder.js";
 import { bundled } from "../../support/bundled.js";
 import { tempDir } from "../../support/harness/workspace.js";
@@ -14,14 +17,50 @@ it("refuses a directory that cannot be created", () => {
   );
 });
 
-it("records no request that is larger than the directory's limit", async () => {
+it("records no request that is larger than the directory's limit, and keeps requests out of core dumps", async () => {
   const program = bundled("src/function/recording/record-worker.ts");
-  const workerData = { dir: tempDir(), maxBytes: 100 };
-  const worker = new Worker(program, { execArgv: [], workerData });
-  onTestFinished(() => worker.terminate());
+  const options = JSON.stringify({ dir: tempDir(), maxBytes: 100 });
+  const worker = fork(program, [options], {
+    execArgv: [],
+    serialization: "advanced",
+  });
+  onTestFinished(() => worker.kill());
 
-  worker.postMessage({ header: { module: {} }, bytes: requestBytes() });
+  worker.send({ header: { module: {} }, bytes: requestBytes() });
 
   const [{ result }] = await once(worker, "message");
   expect(result.reason).toBe("it has more than 100 bytes as JSON");
+  if (process.platform === "linux")
+    expect(readFileSync(`/proc/${worker.pid}/coredump_filter`, "utf8")).toBe(
+      "00000000\n",
+    );
+});
+
+it("reports an evicted file without parsing its request", () => {
+  const store = createRecordStore({
+    dir: tempDir(),
+    maxPerModule: 1,
+    maxBytes: 1e6,
+  });
+  const module = {
+    type: "Path",
+    location: "a",
+    digest: `sha256:${"0".repeat(64)}`,
+  };
+  const evicted: string[] = [];
+
+  for (const resource of ['a,"request":', "b"]) {
+    const header = { time: new Date().toISOString(), resource, module };
+    const content = serializeRecording({
+      ...header,
+      outcome: "ok",
+      leftOut: [],
+      request: {},
+    });
+    store.write(header, `${content}not JSON`, (one) =>
+      evicted.push(one.resource),
+    );
+  }
+
+  expect(evicted).toEqual(['a,"request":']);
 });

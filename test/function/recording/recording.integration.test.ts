@@ -276,6 +276,45 @@ describe("function/recording", () => {
     expect(readdirSync(recordDir)).not.toContain(".tmp-torn");
   });
 
+  const MIB = 1024 * 1024;
+  const tree = (levels: number) =>
+    levels === 1 ? {} : { 0: tree(levels - 1) };
+  it.each([
+    {
+      name: "fills the heap",
+      spec: () => ({
+        trees: Array.from({ length: 7_000 }, () => tree(20)),
+        text: `\u0100${"\x01".repeat(2.6 * MIB)}`,
+      }),
+      reason: /ran out of memory/u,
+    },
+    {
+      name: "needs memory outside the heap",
+      spec: () => ({ kind: "Secret", stringData: { a: "[".repeat(15 * MIB) } }),
+      reason: /ran out of memory.*SIGKILL/u,
+    },
+    {
+      name: "exceeds the size of a recording",
+      spec: () => ({ text: "x".repeat(16 * MIB) }),
+      reason: /more than 16777216 bytes$/u,
+    },
+  ])(
+    "refuses a request that $name, and records the next one",
+    async ({ spec, reason }) => {
+      const { client, server } = await start(
+        "--debug",
+        "--max-recv-message-size=64",
+      );
+
+      await call(client, "large", { spec: spec() });
+      await call(client, "ordinary");
+
+      await expect.poll(names, POLL_OPTIONS).toEqual(["XApp/team-a/ordinary"]);
+      const refusal = await server.logged("cannot record a request");
+      expect(refusal["reason"]).toMatch(reason);
+    },
+  );
+
   it("warns and keeps serving while the directory is unwritable, then resumes recording", async () => {
     const { client, server } = await start();
     rmSync(recordDir, { recursive: true });
