@@ -13,20 +13,23 @@ import {
   FIRST_CALL_MS,
   requestFile,
 } from "../bench.js";
-import { requireAllOk } from "../load-client.js";
+import { type LoadPlan, requireAllOk } from "../load-client.js";
 import { cpuUs } from "../process-usage.js";
 import { formatUs, ratioRow, type Row } from "../table.js";
 import { prepareHook } from "./restricted.js";
 
+type Load = Pick<LoadPlan, "concurrency" | "roundCalls">;
+
 const BY_NAME = `permit (principal, action == Action::"composeResource", resource)
 when { context.name != "" };`;
-const CONCURRENCY = 16;
+const FIFTY_RESOURCES: Load = { concurrency: 16, roundCalls: 200 };
+const SMALL_CALLS: Load = { concurrency: 64, roundCalls: 1_000 };
 /** Leaves room for the noise between two runs of one build. */
 const MAX_CPU_RATIO = 1.05;
 
 /**
  * The CPU time and the throughput of ordinary calls, compared with `BASELINE_PROGRAM`. Without that, it
- * compares this build with itself, which shows the noise. The module has a fixed response, so nearly
+ * compares this build with itself, which shows the noise. The modules do almost no work, so nearly
  * all of the time is the runtime's.
  */
 export const baseline: Case = {
@@ -55,13 +58,17 @@ export const baseline: Case = {
             flags: ["--memory-budget=4Gi", "--sandbox-policy-file", policyFile],
           }),
         );
-      const rows: Row[] = [];
+      const small = await requestFile(bench, "baseline", bench.guests.echo);
+      const rows = await compare(bench, servers, small, "tiny-v1", SMALL_CALLS);
       for (const [name, step] of Object.entries(steps)) {
         const request = await requestFile(bench, "baseline", hook, {
           ...step,
           timeout: BIG_TIMEOUT,
         });
-        rows.push(...(await compare(bench, servers, request, name)));
+        const subject = `50 resources, ${name}`;
+        rows.push(
+          ...(await compare(bench, servers, request, subject, FIFTY_RESOURCES)),
+        );
       }
       return rows;
     } finally {
@@ -74,7 +81,8 @@ async function compare(
   { client, quick }: Bench,
   servers: readonly ServerProcess[],
   request: string,
-  name: string,
+  subject: string,
+  load: Load,
 ): Promise<Row[]> {
   const plan = {
     targets: servers.map(({ address }, at) => ({
@@ -84,9 +92,8 @@ async function compare(
       requestFile: request,
     })),
     rounds: quick ? 10 : 40,
-    roundCalls: 200,
+    ...load,
     warmupCalls: 0,
-    concurrency: CONCURRENCY,
     deadlineMs: FIRST_CALL_MS,
     maxDurationMs: FIRST_CALL_MS,
   };
@@ -98,7 +105,6 @@ async function compare(
     ({ pid }, at) =>
       (cpuUs(pid) - (beforeUs[at] ?? NaN)) / (plan.rounds * plan.roundCalls),
   );
-  const subject = `50 resources, ${name}`;
   const against = BASELINE_PROGRAM ? "BASELINE_PROGRAM" : "this build";
   return [
     ratioRow(
@@ -109,7 +115,7 @@ async function compare(
       MAX_CPU_RATIO,
     ),
     ratioRow(
-      `${subject}: throughput, ${CONCURRENCY} concurrent`,
+      `${subject}: throughput, ${load.concurrency} concurrent`,
       results.map(({ requestsPerSecond }) => requestsPerSecond),
       (rate) => `${rate.toFixed(0)} /s`,
       against,
