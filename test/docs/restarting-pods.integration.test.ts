@@ -34,12 +34,12 @@ function bash(script: string, input = ""): string {
 }
 
 describe("docs/troubleshooting.md: find the XR", () => {
+  const KUBECTL = `kubectl() { if [ "$1" = logs ]; then cat; else echo pod/one; fi; }`;
   const log: string[] = [];
 
   function openCalls(lines: readonly string[]): unknown[] {
-    const kubectl = `kubectl() { if [ "$1" = logs ]; then cat; else echo pod/one; fi; }`;
     const output = bash(
-      `${kubectl}\n${command("--previous")}`,
+      `${KUBECTL}\n${command("--previous")}`,
       lines.join("\n"),
     );
     const [, ...printed] = output.trimEnd().split("\n");
@@ -142,6 +142,19 @@ describe("docs/troubleshooting.md: find the XR", () => {
     const first = log.findIndex((line) => line.includes("App/a/retried"));
 
     expect(openCalls(log.slice(first + 1))).toEqual(OPEN);
+  });
+
+  it("counts an XR once for each restart, however often it was called or the log is read", () => {
+    const script = `cd ${tempDir()}\n${KUBECTL}\n${command("last-calls.log")}`;
+    const later = log
+      .filter((line) => line.includes("App/a/cached"))
+      .map((line) => line.replace("call=", "call=10"));
+
+    bash(script, log.join("\n"));
+    bash(script, log.join("\n"));
+    const output = bash(script, later.join("\n"));
+
+    expect(output).toMatch(/^ *2 xr=App\/a\/cached\n( *1 .*\n)+$/u);
   });
 
   it("ignores a forged line in a stack trace", () => {
