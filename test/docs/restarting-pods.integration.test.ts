@@ -182,7 +182,7 @@ describe("docs/troubleshooting.md: stop and resume the XR", () => {
     },
   ])("freezes $frozen for $name", ({ own, label, frozen }) => {
     const kubectl = `kubectl() {
-      case "$*" in *claim-namespace*) echo ${label} ;; create*) cat ;; esac
+      case "$*" in *claim-namespace*) echo ${label} ;; apply*) cat ;; esac
     }`;
     const variables = command("claim_namespace=").replace("=team-a", `=${own}`);
 
@@ -195,6 +195,16 @@ describe("docs/troubleshooting.md: stop and resume the XR", () => {
     const [{ values }] =
       spec.matchConstraints.namespaceSelector.matchExpressions;
     expect(new Set(values)).toEqual(new Set(frozen));
+  });
+
+  it("names a claim with its API group, because another group may have its kind", () => {
+    const kubectl = `kubectl() {
+      case "$*" in *'{.kind}.{.apiVersion}/{.name}'*) echo Bucket.example.org/v1/logs ;; esac
+    }`;
+
+    expect(bash(`${kubectl}\n${command("claim_namespace=")}`)).toContain(
+      " claim=Bucket.example.org/logs ",
+    );
   });
 
   /** Resumes a claim's XR as an administrator whom the freeze denies. */

@@ -20,24 +20,14 @@ groups:
       # A restart changes a pod's start time, whereas a rollout creates new series. Prometheus may never see
       # a process that lives for seconds, so the part after `or` finds a pod that fails most scrapes.
       # It allows for the ten minutes of the startup probe, and ignores pods that are new or gone.
-      #
-      # The pod of a dead node also fails every scrape, so one of these must hold too:
-      # 1. Its scrapes fail immediately. A live node refuses the connection, whereas a dead one times out.
-      # 2. It has restarted within an hour.
-      # 3. It is less than two hours old, and no scrape has succeeded.
-      # 4. No other pod serves.
+      # It also ignores a dead node, whose scrapes time out: a live node refuses the connection immediately.
       - alert: FunctionWasmPodsRestart
         expr: |
           count by (job) (
             changes(process_start_time_seconds{job=~".+"}[30m]) >= 2
             or (
               avg_over_time(up{job=~".+"}[15m]) < 0.25 and up{job=~".+"} offset 15m and up{job=~".+"}
-              and (
-                max_over_time(scrape_duration_seconds{job=~".+"}[15m]) < 1
-                  or changes(process_start_time_seconds{job=~".+"}[1h]) >= 1
-                  or (max_over_time(up{job=~".+"}[2h]) == 0 unless up{job=~".+"} offset 2h)
-                  or (up{job=~".+"} unless on (job) avg_over_time(up{job=~".+"}[5m]) > 0.5)
-              )
+              and quantile_over_time(0.5, scrape_duration_seconds{job=~".+"}[15m]) < 1
             )
           )
           and on (job) last_over_time(function_wasm_build_info{job=~".+"}[2h])

@@ -404,11 +404,11 @@ describe.skipIf(missingTool("promtool"))("promtool", () => {
     const absent = (minutes: number) => " ".repeat(minutes);
 
     /**
-     * Expects the alert to fire in this range of the first `length` minutes, by default never. The
-     * minutes at its edges are not checked, because Prometheus 3 omits the first sample of a range.
+     * Expects the alert to fire in this range of the first 90 minutes, by default never. The minutes at
+     * its edges are not checked, because Prometheus 3 omits the first sample of a range.
      */
-    function expectFiring(series: Series, [from, to] = [-2, -2], length = 90) {
-      const minutes = Array.from({ length }, (_, at) => at).filter(
+    function expectFiring(series: Series, [from, to] = [-2, -2]) {
+      const minutes = Array.from({ length: 90 }, (_, at) => at).filter(
         (minute) => Math.abs(minute - from) > 1 && minute !== to,
       );
       const alert = {
@@ -449,14 +449,9 @@ describe.skipIf(missingTool("promtool"))("promtool", () => {
         from: 40,
       },
       {
-        name: "is new and never responds",
-        timeline: absent(20) + unreachable(70),
-        from: 40,
-      },
-      {
-        name: "hangs after each restart",
-        timeline: [steady(20), "b", "c", "d", ""].join(unreachable(22)),
-        from: 47,
+        name: "hangs after each restart, and is never scraped",
+        timeline: steady(20) + (unreachable(2) + down(5)).repeat(10),
+        from: 36,
       },
     ])(
       "fires for a pod that $name, beside a healthy one",
@@ -469,25 +464,13 @@ describe.skipIf(missingTool("promtool"))("promtool", () => {
     );
 
     it.each([
-      { name: "another replica", timeline: steady(200) },
-      { name: "its replacement", timeline: absent(26) + down(2) + steady(172) },
-    ])(
-      "ignores the pod of a dead node for hours while $name serves",
-      ({ timeline }) => {
-        const dead = pod("a", steady(20) + unreachable(180));
+      { name: "another replica", timeline: steady(90) },
+      { name: "its replacement", timeline: absent(26) + down(2) + steady(62) },
+    ])("ignores the pod of a dead node while $name serves", ({ timeline }) => {
+      const restartedOnce = steady(10) + steady(10, "b");
+      const dead = pod("a", restartedOnce + unreachable(70));
 
-        expectFiring({ ...dead, ...pod("b", timeline) }, undefined, 200);
-      },
-    );
-
-    it("fires for the pod of a dead node if only another program's pod serves", () => {
-      expectFiring(
-        {
-          ...pod("a", steady(20) + unreachable(70)),
-          ...pod("b", steady(90), "other"),
-        },
-        [36, 89],
-      );
+      expectFiring({ ...dead, ...pod("b", timeline) });
     });
 
     it("fires for a pod that hangs until its liveness probe fails, and resolves afterwards", () => {
