@@ -2,7 +2,7 @@ import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 
 import { createContinueFilter } from "../../src/egress/connections/continue-filter.js";
-import { textOf, useRigs } from "./rig.js";
+import { rule, textOf, useRigs } from "./rig.js";
 
 const rigs = useRigs();
 const API = { url: "http://api.example.com/" };
@@ -101,6 +101,23 @@ describe("egress: a module's wasi:http timeouts", () => {
     const result = await rig.send({ ...API, timeouts: { connectMs: 50 } });
 
     expect(result).toMatchObject(expired("connect", "connect"));
+  });
+
+  it("closes a connection that is still being opened when its run ends", async () => {
+    const run = new AbortController();
+    let closed;
+    const rig = await rigs.tcp(
+      (socket) => {
+        closed = new Promise((resolve) => socket.on("close", resolve));
+        socket.on("data", () => run.abort());
+      },
+      { rules: [rule({ scheme: "https" })] },
+    );
+    const timeouts = { connectMs: 3_600_000 };
+
+    await rig.send({ url: `https://${rule().host}/`, timeouts }, run.signal);
+
+    await expect(closed).resolves.toBeDefined();
   });
 
   it("applies the first-byte timeout, also after a redirect", async () => {

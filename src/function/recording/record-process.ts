@@ -30,7 +30,7 @@ export type RecordResult =
   | { readonly kind: "written" }
   /** The request exceeds a limit on size, memory or the search for secrets. */
   | { readonly kind: "refused"; readonly reason: string }
-  /** The write failed or timed out. */
+  /** The child could not start, or the write failed or timed out. */
   | { readonly kind: "error"; readonly reason: string };
 
 /** Writes requests in a child process, one at a time. */
@@ -75,10 +75,13 @@ export function createRecordProcess(
       onEnd({ kind: "error", reason: errorText(thrown) });
     });
     started.on("exit", (code, signal) => {
-      const reason =
-        signal === null
-          ? `the recorder exited with code ${String(code)}`
-          : `the recorder ran out of memory or was killed: ${signal}`;
+      // Both memory limits end the child with a signal. An exit code is not the request's fault.
+      if (signal === null) {
+        const reason = `the recorder exited with code ${String(code)}`;
+        onEnd({ kind: "error", reason });
+        return;
+      }
+      const reason = `the recorder ran out of memory or was killed: ${signal}`;
       onEnd({ kind: "refused", reason });
     });
     started.unref();

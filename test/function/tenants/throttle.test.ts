@@ -46,6 +46,25 @@ function queue(count) {
   return calls;
 }
 
+/** Returns a function that calls a tenant's step with the response cache. */
+function cachedStep(engine) {
+  const responseCache = createResponseCache(1e6, { engine, clock, metrics });
+  const call = pipelineAround(engine, { throttle, clock, responseCache });
+  const request = requestBytes({
+    input: {
+      ...greeterInput,
+      module: { type: "Path", from: "spec.hook" },
+      responseCache: { maxAge: "1h" },
+    },
+    observed: {
+      composite: {
+        resource: { kind: "App", spec: { hook: "greeter.wasm" } },
+      },
+    },
+  });
+  return () => call(request, openScope());
+}
+
 /**
  * Simulates a call that runs for 100 ms. Returns `outcome`, or "throttled" if the call is refused.
  */
@@ -234,6 +253,21 @@ describe("tenant throttle: slow runs", () => {
     expect(waiting(hits)).toBe(0);
   });
 
+  it("reports the slow check of a cached response as a slow run, not a slow load", async () => {
+    const call = cachedStep({
+      ...fakeEngine(() => Promise.resolve(new Uint8Array())),
+      hashRequest: () => Promise.resolve({ key: "a", observed: "", input: "" }),
+      admitCheck: () => new Promise(() => undefined),
+    });
+    await call();
+
+    for (let count = 0; count < 20; count++) void call();
+    await vi.advanceTimersByTimeAsync(6_000);
+
+    expect(metrics.counted).toContain("throttled slow-run");
+    expect(metrics.counted).not.toContain("throttled slow-load");
+  });
+
   it("stops throttling 10 s after the last refusal", () => {
     saturate({ workers: 50, runMs: 800, total: 100 });
     vi.advanceTimersByTime(10_000);
@@ -396,21 +430,8 @@ describe("tenant throttle: circuit breaker", () => {
       ...fakeEngine(() => Promise.resolve(new Uint8Array())),
       hashRequest: () => Promise.resolve({ key, observed: key, input: key }),
     };
-    const responseCache = createResponseCache(1e6, { engine, clock, metrics });
-    const call = pipelineAround(engine, { throttle, clock, responseCache });
-    const request = requestBytes({
-      input: {
-        ...greeterInput,
-        module: { type: "Path", from: "spec.hook" },
-        responseCache: { maxAge: "1h" },
-      },
-      observed: {
-        composite: {
-          resource: { kind: "App", spec: { hook: "greeter.wasm" } },
-        },
-      },
-    });
-    await call(request, openScope());
+    const call = cachedStep(engine);
+    await call();
     const { digest } = (await fakeLoader().resolve()).module;
     for (const late of enter(3, "")) {
       late.enqueue(digest);
@@ -418,11 +439,11 @@ describe("tenant throttle: circuit breaker", () => {
       late.end(new EngineError("run-timeout", ""));
     }
 
-    await call(request, openScope());
+    await call();
     expect(metrics.counted).not.toContain("throttled timeouts");
 
     key = "changed";
-    void call(request, openScope());
+    void call();
     await vi.advanceTimersByTimeAsync(10_000);
     expect(metrics.counted).toContain("throttled timeouts");
   });
