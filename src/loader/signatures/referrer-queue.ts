@@ -48,7 +48,7 @@ export class ReferrerQueue {
   }
 }
 
-/** A list's metadata is not verified, and cosign 3.0.2 to 3.0.6 may label an attestation as a signature. */
+/** A list's metadata is not verified, and cosign before 3.1 may label an attestation as a signature. */
 function rankOf({ annotations, artifactType }: Referrer): Rank {
   const predicate = annotations.get(PREDICATE_TYPE);
   if (predicate === SIGNATURE_PREDICATE || artifactType === COSIGN_SIGNATURE)
