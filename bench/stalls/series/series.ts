@@ -94,9 +94,12 @@ async function observe(
   const observed: Observations = { keptMb: [], responses: [], failures: [] };
   try {
     await series.run(server, observed);
-    if (!(await servesNewModule(registry, server))) {
+    const response = await callNewModule(registry, server);
+    if (!MODULE_RAN.test(response)) {
       await server.ping();
-      observed.failures.push("the platform's new module does not run");
+      observed.failures.push(
+        `the platform's new module does not run: ${response}`,
+      );
     }
   } catch (thrown) {
     const isRunning = await server.ping().then(
@@ -111,10 +114,10 @@ async function observe(
 }
 
 /** Finds exhausted resources other than memory, such as file descriptors and run slots. */
-async function servesNewModule(
+async function callNewModule(
   registry: SweepRegistry,
   server: SweepServer,
-): Promise<boolean> {
+): Promise<string> {
   const ref = registry.publishModule(
     await fixedModule({ logs: "a new release" }),
   );
@@ -123,9 +126,7 @@ async function servesNewModule(
     module: { ref },
     kind: "Unrelated",
   });
-  return MODULE_RAN.test(
-    await server.call(request, { deadlineMs: DEADLINE_MS }),
-  );
+  return await server.call(request, { deadlineMs: DEADLINE_MS });
 }
 
 function summarize(responses: readonly string[]): string[] {
