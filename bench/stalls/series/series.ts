@@ -126,7 +126,13 @@ async function callNewModule(
     module: { ref },
     kind: "Unrelated",
   });
-  return await server.call(request, { deadlineMs: DEADLINE_MS });
+  const call = () => server.call(request, { deadlineMs: DEADLINE_MS });
+  const response = await call();
+  // When a series cancels the calls of a full connection, Node 24 rejects the next ones, and closes the
+  // connection after 100. Crossplane would retry too.
+  return /^\d+ (?:RESOURCE_EXHAUSTED|UNAVAILABLE)/u.test(response)
+    ? await call()
+    : response;
 }
 
 function summarize(responses: readonly string[]): string[] {
