@@ -1,10 +1,14 @@
 import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
 
-/** Heap usage after garbage collection. Only for `.isolated` tests. */
-export function usedBytes(): number {
+export function collectGarbage(): void {
   setFlagsFromString("--expose-gc");
   (runInNewContext("gc") as () => void)();
+}
+
+/** Heap usage after garbage collection. Only for `.isolated` tests. */
+export function usedBytes(): number {
+  collectGarbage();
   return process.memoryUsage().heapUsed;
 }
 

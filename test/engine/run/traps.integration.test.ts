@@ -9,6 +9,7 @@ import {
   startEngine,
   type TestEngine,
 } from "../../support/engine.js";
+import { collectGarbage } from "../../support/heap.js";
 
 /** Each kind of trap, and the error that the caller gets. */
 const traps = [
@@ -168,9 +169,10 @@ describe("engine/run/traps", () => {
         lease: await engine.load(row.guest),
       })),
     );
-    // The heap and the pool grow by tens of MiB before they level off. On Node 24, that takes until
-    // the first full garbage collection, after about 17 rounds.
+    // The heap and the pool grow by tens of MiB before they level off. A full garbage collection
+    // shifts the measurement by as much, so one precedes each reading.
     for (let round = 0; round < 25; round++) await runTrapping(bad, 1_000);
+    collectGarbage();
     const before = residentBytes();
 
     for (let round = 0; round < 10; round++) {
@@ -182,6 +184,7 @@ describe("engine/run/traps", () => {
       expectV8Traps();
     }
 
+    collectGarbage();
     expect(residentBytes() - before).toBeLessThan(64 * MiB);
     for (const { lease } of [
       ...bad,
