@@ -17,11 +17,11 @@ export async function handleFailure(
   caller: RequestScope,
   options: RunFunctionOptions,
 ): Promise<CallOutcome> {
-  const { call, request, tenantCall } = state;
+  const { call, request, share, tenantCall } = state;
   tenantCall?.end(caught);
-  // Throttling cancels the call, so report the throttling error instead of the resulting
+  // Throttling and a refused share cancel the call, so report their error instead of the resulting
   // cancellation error.
-  const thrown = tenantCall?.throttled() ?? caught;
+  const thrown = tenantCall?.throttled() ?? share?.refusal ?? caught;
   const fatal = fatalFrom(thrown);
   report(fatal, thrown, state, options);
 

@@ -17,7 +17,11 @@ type ShareMetrics = Pick<Metrics, "runQueued" | "waitedFor">;
 
 /** What a call waits for: `bytes` of its group's share, or the sending of its family's responses. */
 type Wait = { readonly group: Group; readonly mayStart: () => boolean } & (
-  | { readonly kind: "share"; readonly bytes: number }
+  | {
+      readonly kind: "share";
+      readonly bytes: number;
+      readonly isBlocked: () => boolean;
+    }
   | { readonly kind: "responses" }
 );
 
@@ -51,12 +55,14 @@ export class RequestShare {
 
   /**
    * Waits until a request fits its group's share. Resolves to a function to call when its call ends.
+   * @param isBlocked false while the call may still find a cached response
    * @throws EngineError slot-wait
    */
   async enter(
     group: Group,
     bytes: number,
     scope: RequestScope,
+    isBlocked: () => boolean,
   ): Promise<() => void> {
     const mayStart = () => this.#started.admits(group, bytes);
     if (this.#queue.sizeOf(group.key) === 0 && mayStart())
@@ -64,7 +70,7 @@ export class RequestShare {
     else {
       const holder = this.#started.largest() ?? group;
       await this.#wait(
-        { kind: "share", group, bytes, mayStart },
+        { kind: "share", group, bytes, isBlocked, mayStart },
         holder,
         scope,
       );
@@ -156,14 +162,22 @@ export class RequestShare {
     }
   }
 
-  /** Refuses the newest calls of stalled groups, until the reserve and one such call fit. */
+  /**
+   * Refuses the newest calls of stalled groups, until the reserve and one such call fit. Calls that may
+   * still find a cached response are refused last.
+   */
   #refuseStalled(): void {
     const { maxBytes } = this.#memory;
     const waiters = this.#queue.items().filter((one) => one.kind === "share");
     let freeBytes = maxBytes - this.#started.total;
     for (const { bytes } of waiters) freeBytes -= bytes;
     const nowMs = this.#clock.monotonicMs();
-    for (const { bytes, progressAtMs, settle } of waiters.reverse()) {
+    const newestFirst = waiters.toReversed();
+    const refusalOrder = [
+      ...newestFirst.filter(({ isBlocked }) => isBlocked()),
+      ...newestFirst.filter(({ isBlocked }) => !isBlocked()),
+    ];
+    for (const { bytes, progressAtMs, settle } of refusalOrder) {
       if (nowMs - progressAtMs < STALL_MS) continue;
       if (freeBytes >= Math.max(FAMILY_RESERVE * maxBytes, bytes)) continue;
       freeBytes += bytes;

@@ -30,6 +30,7 @@ import { skippedResponse } from "./response/response.js";
 import { runModule, type StepOutcome } from "./run-module.js";
 import type { StepCall } from "./step-call.js";
 import { SMALL_MESSAGE_BYTES } from "./server/request-memory.js";
+import { ShareClaim } from "./share-claim.js";
 import { createStepWarnings } from "./step-warnings.js";
 
 export type { CallOutcome, RunFunctionOptions };
@@ -57,7 +58,6 @@ export function createRunFunction(options: RunFunctionOptions): RunFunction {
       logFields: () => caller.logFields,
     };
     let callNumber: number | undefined;
-    let leaveShare: (() => void) | undefined;
     try {
       const request = scanRequest(bytes);
       state.request = request;
@@ -83,25 +83,26 @@ export function createRunFunction(options: RunFunctionOptions): RunFunction {
         );
 
       const { demand, logFields, logger, tenantCall, trace } = state;
-      const scope = withLogFields(
-        tenantCall?.scope ?? caller,
-        logFields,
-        trace,
-        demand,
-      );
       const group = groupOf(step, request, xr);
-      if (bytes.length > SMALL_MESSAGE_BYTES)
-        leaveShare = await requestShare?.enter(group, bytes.length, scope);
+      let scope = tenantCall?.scope ?? caller;
+      if (requestShare && bytes.length > SMALL_MESSAGE_BYTES) {
+        state.share = new ShareClaim(requestShare, group, bytes.length, scope);
+        scope = state.share.scope;
+        // A step with the response cache waits after its lookup has missed.
+        if (!options.responseCache || !step.input.responseCache)
+          await state.share.wait();
+      }
       state.call = {
         step,
         request,
         xr,
         group,
-        scope,
+        scope: withLogFields(scope, logFields, trace, demand),
         logger,
         trace,
         warnings,
         tenantCall,
+        share: state.share,
       };
       const {
         outcome,
@@ -125,7 +126,7 @@ export function createRunFunction(options: RunFunctionOptions): RunFunction {
     } finally {
       if (callNumber !== undefined)
         state.logger.debug({ call: callNumber }, "call ended");
-      leaveShare?.();
+      state.share?.end();
       state.demand?.end(clock.monotonicMs());
     }
   };

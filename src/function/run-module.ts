@@ -255,16 +255,17 @@ async function runWithRetry(
   }
 }
 
-/** Runs a new instance, unless the step uses the response cache and it has the response. */
+/** Gives the run its grants, its limits and a log that redacts secrets. */
 async function runInSandbox(
   moduleCall: ModuleCall,
-  { env, grants, lease }: PreparedModule,
+  prepared: PreparedModule,
   bytes: Uint8Array,
   onRetryableLimit?: () => void,
 ): Promise<FinishedRun> {
   const { call, chosen, ended, found, logger, options } = moduleCall;
-  const { egress, engine, requestShare, responseCache } = options;
-  const { group, step, request, scope, tenantCall, trace, xr } = call;
+  const { env, grants } = prepared;
+  const { egress, requestShare } = options;
+  const { group, step, request, scope, tenantCall, trace } = call;
   const { description, digest } = found.module;
   const { searchLimits = SERVER_LIMITS } = options;
   const secrets = runSecretsOf(bytes, searchLimits, (reason) => {
@@ -323,21 +324,9 @@ async function runInSandbox(
     stepKey: step.key,
     logger: moduleLogger,
   };
-  const caching = responseCache && step.input.responseCache;
-  if (!caching) tenantCall?.enqueue(digest);
   let response: Uint8Array;
   try {
-    response = await (caching
-      ? responseCache.run(lease, runRequest, scope, {
-          maxAgeMs: caching.maxAgeMs,
-          grants,
-          xr: describeXr(xr) ?? "",
-          tag: request.tag,
-          onLookup: (isHit) =>
-            isHit ? tenantCall?.cached() : tenantCall?.enqueue(digest),
-          onOutcome: (used) => trace?.setResponseCacheOutcome(used),
-        })
-      : engine.run(lease, runRequest, scope));
+    response = await runOrReuse(moduleCall, prepared, runRequest);
   } catch (thrown) {
     // The error's stack refers to the index, and the call may now wait for optimized code.
     dropIndex();
@@ -353,6 +342,32 @@ async function runInSandbox(
     dropIndex,
     logger: redacting,
   };
+}
+
+/** Runs a new instance, unless the step uses the response cache and it has the response. */
+function runOrReuse(
+  { call, found, options: { engine, responseCache } }: ModuleCall,
+  { grants, lease }: PreparedModule,
+  runRequest: RunRequest,
+): Promise<Uint8Array> {
+  const { request, scope, share, step, tenantCall, trace, xr } = call;
+  const { digest } = found.module;
+  if (!responseCache || !step.input.responseCache) {
+    tenantCall?.enqueue(digest);
+    return engine.run(lease, runRequest, scope);
+  }
+  return responseCache.run(lease, runRequest, scope, {
+    maxAgeMs: step.input.responseCache.maxAgeMs,
+    grants,
+    xr: describeXr(xr) ?? "",
+    tag: request.tag,
+    async onLookup(isHit) {
+      if (isHit) return tenantCall?.cached();
+      tenantCall?.enqueue(digest);
+      await share?.wait();
+    },
+    onOutcome: (used) => trace?.setResponseCacheOutcome(used),
+  });
 }
 
 function addTtlAndWarnings(

@@ -4,6 +4,7 @@ import type { Logger, RequestScope } from "../common/ports.js";
 import type { RequestTrace } from "./explain/explanation.js";
 import type { AdmittedStep } from "./request/input-cache.js";
 import type { ScannedRequest } from "./request/request.js";
+import type { ShareClaim } from "./share-claim.js";
 import type { StepWarnings } from "./step-warnings.js";
 import type { TenantCall } from "./tenants/throttle.js";
 
@@ -20,4 +21,6 @@ export interface StepCall {
   readonly warnings: StepWarnings;
   /** Undefined unless the call belongs to a tenant. */
   readonly tenantCall: TenantCall | undefined;
+  /** Undefined unless the request is large enough to count as request memory. */
+  readonly share: ShareClaim | undefined;
 }

@@ -25,10 +25,12 @@ describe("the share of request memory", () => {
     const enter = (path, count, within) =>
       Array.from({ length: count }, () => {
         const call = { state: "waits", leave: () => undefined };
-        share.enter(groupOf(path), 10 * MB, within ?? scope()).then(
-          (leave) => Object.assign(call, { state: "runs", leave }),
-          (error) => (call.state = error.message),
-        );
+        share
+          .enter(groupOf(path), 10 * MB, within ?? scope(), () => true)
+          .then(
+            (leave) => Object.assign(call, { state: "runs", leave }),
+            (error) => (call.state = error.message),
+          );
         return call;
       });
     return { enter, share, ...metrics };

@@ -167,9 +167,13 @@ export function createSlots(
     return memory.admits(run, nextGrantOf(run));
   }
 
+  function slotsFor({ isCheck }: Run): Holdings {
+    return isCheck ? checkSlots : runSlots;
+  }
+
   function blockerOf(run: Run): Blocker | null {
     const { group, maxGroupRuns, stepConcurrency, stepKey } = run.request;
-    const slots = run.isCheck ? checkSlots : runSlots;
+    const slots = slotsFor(run);
     if ((stepRuns.get(stepKey) ?? 0) >= (stepConcurrency ?? Infinity))
       return { resource: "step" };
     if (slots.of(group) >= maxGroupRuns)
@@ -188,14 +192,12 @@ export function createSlots(
 
   function start(run: Run): void {
     memory.set(run, nextGrantOf(run));
-    count(run.request, 1);
+    count(run, 1);
   }
 
-  function count(
-    { group, isCheck, stepKey }: SlotRequest,
-    change: 1 | -1,
-  ): void {
-    (isCheck ? checkSlots : runSlots).add(group, change);
+  function count(run: Run, change: 1 | -1): void {
+    const { group, stepKey } = run.request;
+    slotsFor(run).add(group, change);
     metrics.runsInFlight(runSlots.total);
     const runs = (stepRuns.get(stepKey) ?? 0) + change;
     if (runs === 0) stepRuns.delete(stepKey);
@@ -235,7 +237,7 @@ export function createSlots(
         if (memoryWaitMs > 0) metrics.runQueued(memoryWaitMs / 1000);
         const { estimate } = run.request;
         if (estimate && neededBytes !== undefined) estimate.bytes = neededBytes;
-        count(run.request, -1);
+        count(run, -1);
         memory.set(run, 0);
         // Runs that were queued while this run was active start before its group's next run.
         if (!run.isCheck) starting.endTurn(run.group.key);

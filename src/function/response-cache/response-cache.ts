@@ -23,8 +23,8 @@ export interface CachedCall {
   readonly xr: string;
   /** `meta.tag` of the request. */
   readonly tag: string;
-  /** Called before the run or the check waits for a slot. It may throw to refuse the call. */
-  readonly onLookup: (isHit: boolean) => void;
+  /** Awaited before the run or the check waits for a slot. It may reject to refuse the call. */
+  readonly onLookup: (isHit: boolean) => Promise<void>;
   readonly onOutcome: (outcome: CacheOutcome) => void;
 }
 
@@ -57,7 +57,7 @@ export function createResponseCache(
       const hashes = await engine.hashRequest(request.bytes, context);
       const cached = hashes && store.get(call.xr, hashes);
       metrics.responseLookedUp(cached ? "hit" : "miss");
-      call.onLookup(Boolean(cached));
+      await call.onLookup(Boolean(cached));
       if (cached) {
         call.onOutcome("hit");
         await engine.admitCheck(lease, request, cached.bytes, scope);

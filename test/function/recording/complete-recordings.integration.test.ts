@@ -264,7 +264,7 @@ describe("server recordings, read by module recorded and module compare", () => 
     expect(await compare()).toMatchObject({
       code: 2,
       lines: expect.arrayContaining([
-        "(other requests) | could not be compared: not recorded: the server could not write to --record-dir",
+        "(other requests) | could not be compared: not recorded: the server could not write it; its log has the cause",
       ]),
     });
   });

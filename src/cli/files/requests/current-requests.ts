@@ -23,7 +23,7 @@ const GAP_TEXTS: Readonly<Record<GapReason, string>> = {
     "the server's queue was full; wait for the next reconcile, or raise --record-max-size",
   evicted: "the server evicted it; raise --record-max or --record-max-size",
   refused: "it is too large, or has too many secrets to redact",
-  error: "the server could not write to --record-dir",
+  error: "the server could not write it; its log has the cause",
   unlisted: "the server has more gaps than it lists",
 };
 
