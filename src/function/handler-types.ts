@@ -11,7 +11,7 @@ import type { Explainer } from "./explain/explainer.js";
 import type { RequestTrace } from "./explain/explanation.js";
 import type { ScannedRequest } from "./request/request.js";
 import type { RunModuleOptions } from "./run-module.js";
-import type { ShareClaim } from "./share-claim.js";
+import type { ShareTicket } from "./share-ticket.js";
 import type { StepCall } from "./step-call.js";
 import type { TenantCall, TenantThrottle } from "./tenants/throttle.js";
 
@@ -50,6 +50,6 @@ export interface RequestState {
   module?: RequestedModule;
   demand?: RequestDemand;
   tenantCall?: TenantCall | undefined;
-  share?: ShareClaim;
+  share?: ShareTicket;
   call?: StepCall;
 }

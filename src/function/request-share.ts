@@ -9,7 +9,7 @@ import {
   SMALL_MESSAGE_BYTES,
 } from "./server/request-memory.js";
 
-/** A group has stalled if none of its calls has ended for this long. A slow API or a module load takes less. */
+/** A group has stalled if none of its calls has returned its share for this long. A slow API or a module load takes less. */
 const STALL_MS = 5_000;
 const CHECK_INTERVAL_MS = 100;
 
@@ -26,7 +26,7 @@ type Wait = { readonly group: Group; readonly mayStart: () => boolean } & (
 );
 
 type Waiter = Wait & {
-  /** When it began to wait, or a call of its group last ended. */
+  /** When it began to wait, or a call of its group last returned its share. */
   progressAtMs: number;
   /** Starts the call, or refuses it with a reason. */
   readonly settle: (refusal?: string) => void;
@@ -55,7 +55,7 @@ export class RequestShare {
 
   /**
    * Waits until a request fits its group's share. Resolves to a function to call when its call ends.
-   * @param isBlocked false while the call may still find a cached response
+   * @param isBlocked false while the call continues without its share, which a cached response does not need
    * @throws EngineError slot-wait
    */
   async enter(
@@ -116,8 +116,10 @@ export class RequestShare {
         stopWatching();
         this.#queue.delete(waiter);
         const seconds = (clock.monotonicMs() - queuedAtMs) / 1000;
-        this.#metrics.runQueued(seconds);
-        this.#metrics.waitedFor("request-memory", holder.name, seconds);
+        if (wait.kind === "responses" || wait.isBlocked()) {
+          this.#metrics.runQueued(seconds);
+          this.#metrics.waitedFor("request-memory", holder.name, seconds);
+        }
         if (refusal === undefined) return resolve();
         const message = `waiting for request memory (held by ${holderText(holder)}): ${refusal}`;
         reject(new EngineError("slot-wait", message));
@@ -163,8 +165,8 @@ export class RequestShare {
   }
 
   /**
-   * Refuses the newest calls of stalled groups, until the reserve and one such call fit. Calls that may
-   * still find a cached response are refused last.
+   * Refuses the newest calls of stalled groups, until the reserve and one such call fit. Calls that are
+   * not blocked may have a cached response, and are refused last.
    */
   #refuseStalled(): void {
     const { maxBytes } = this.#memory;

@@ -30,7 +30,7 @@ import { skippedResponse } from "./response/response.js";
 import { runModule, type StepOutcome } from "./run-module.js";
 import type { StepCall } from "./step-call.js";
 import { SMALL_MESSAGE_BYTES } from "./server/request-memory.js";
-import { ShareClaim } from "./share-claim.js";
+import { ShareTicket } from "./share-ticket.js";
 import { createStepWarnings } from "./step-warnings.js";
 
 export type { CallOutcome, RunFunctionOptions };
@@ -86,11 +86,18 @@ export function createRunFunction(options: RunFunctionOptions): RunFunction {
       const group = groupOf(step, request, xr);
       let scope = tenantCall?.scope ?? caller;
       if (requestShare && bytes.length > SMALL_MESSAGE_BYTES) {
-        state.share = new ShareClaim(requestShare, group, bytes.length, scope);
+        const usesCache = Boolean(
+          options.responseCache && step.input.responseCache,
+        );
+        const large = { group, bytes: bytes.length, usesCache };
+        state.share = new ShareTicket(requestShare, large, scope);
         scope = state.share.scope;
-        // A step with the response cache waits after its lookup has missed.
-        if (!options.responseCache || !step.input.responseCache)
+        // With the response cache, the call waits only after its lookup has missed.
+        if (!usesCache) {
+          tenantCall?.waitsForShare();
           await state.share.wait();
+          tenantCall?.reload();
+        }
       }
       state.call = {
         step,

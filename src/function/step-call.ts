@@ -4,7 +4,7 @@ import type { Logger, RequestScope } from "../common/ports.js";
 import type { RequestTrace } from "./explain/explanation.js";
 import type { AdmittedStep } from "./request/input-cache.js";
 import type { ScannedRequest } from "./request/request.js";
-import type { ShareClaim } from "./share-claim.js";
+import type { ShareTicket } from "./share-ticket.js";
 import type { StepWarnings } from "./step-warnings.js";
 import type { TenantCall } from "./tenants/throttle.js";
 
@@ -22,5 +22,5 @@ export interface StepCall {
   /** Undefined unless the call belongs to a tenant. */
   readonly tenantCall: TenantCall | undefined;
   /** Undefined unless the request is large enough to count as request memory. */
-  readonly share: ShareClaim | undefined;
+  readonly share: ShareTicket | undefined;
 }

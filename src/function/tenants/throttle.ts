@@ -66,6 +66,8 @@ const EXPLANATIONS: Record<Reason, string> = {
 export interface TenantCall {
   /** Cancelled when the caller cancels or the call is throttled. */
   readonly scope: RequestScope;
+  /** Marks the call as waiting for its share of request memory, before its module is loaded. */
+  waitsForShare(): void;
   /**
    * Marks the call as waiting for a run slot, after its module has loaded.
    * @throws FunctionError tenant-throttled
@@ -78,7 +80,10 @@ export interface TenantCall {
   cached(): void;
   /** Marks the call as running. A running call is never throttled. */
   started(): void;
-  /** Returns the call to the load phase, to wait for optimized code. The circuit breaker ignores its first run. */
+  /**
+   * Returns the call to the load phase, once it has its share, or to wait for optimized code. The
+   * circuit breaker ignores an earlier run.
+   */
   reload(): void;
   /**
    * The error to report instead of the one that a throttled call threw; null = the call is not
@@ -162,9 +167,10 @@ class TenantState {
   }
 
   /** Records a slow load or run if the call has been waiting for too long. */
-  observe({ phase, sinceMs }: Call, nowMs: number): void {
-    if (nowMs - sinceMs < SLOW_WAIT_MS) return;
-    if (phase === "load") this.#slowLoadAtMs = nowMs;
+  observe(call: Call, nowMs: number): void {
+    if (nowMs - call.sinceMs < SLOW_WAIT_MS) return;
+    if (call.phase === "load") this.#slowLoadAtMs = nowMs;
+    const phase = this.#phaseOf(call, nowMs);
     if (phase === "queue" || phase === "cached") this.#slowRunAtMs = nowMs;
   }
 
@@ -182,12 +188,22 @@ class TenantState {
         call.throttle("timeouts");
   }
 
+  #hasSlowLoad(nowMs: number): boolean {
+    return nowMs - this.#slowLoadAtMs < COOLDOWN_MS;
+  }
+
+  /** A call that waits for its share waits for the calls that hold it, which either load or run. */
+  #phaseOf({ phase }: Call, nowMs: number): Call["phase"] {
+    if (phase !== "share") return phase;
+    return this.#hasSlowLoad(nowMs) ? "load" : "queue";
+  }
+
   #shedLoad(): void {
     const nowMs = this.clock.monotonicMs();
     const calls = [...this.#calls];
     for (const call of calls) this.observe(call, nowMs);
     const inPhase = (phase: Call["phase"]) =>
-      calls.filter((call) => call.phase === phase);
+      calls.filter((call) => this.#phaseOf(call, nowMs) === phase);
     const shed = (waiting: readonly Call[], keep: number, reason: Reason) => {
       const excess = waiting
         .slice(Math.max(0, keep))
@@ -196,13 +212,13 @@ class TenantState {
       return excess.length;
     };
 
-    if (nowMs - this.#slowLoadAtMs < COOLDOWN_MS)
+    if (this.#hasSlowLoad(nowMs))
       shed(inPhase("load"), MAX_WAITING, "slow-load");
     // A cached response waits for no run, so it counts as queued only if its own check is slow.
-    const queued = calls.filter(({ phase, sinceMs }) =>
-      phase === "cached"
-        ? nowMs - sinceMs >= BACKLOG_WAIT_MS
-        : phase === "queue",
+    const queued = calls.filter((call) =>
+      call.phase === "cached"
+        ? nowMs - call.sinceMs >= BACKLOG_WAIT_MS
+        : this.#phaseOf(call, nowMs) === "queue",
     );
     const hasBacklog = queued.some(
       ({ sinceMs }) => nowMs - sinceMs >= BACKLOG_WAIT_MS,
@@ -228,7 +244,7 @@ class TenantState {
 
 class Call implements TenantCall {
   readonly scope: CancellableScope;
-  phase: "cached" | "load" | "queue" | "run" = "load";
+  phase: "cached" | "load" | "queue" | "run" | "share" = "load";
   /** When the phase began. */
   sinceMs: number;
   digest: Digest | null = null;
@@ -253,6 +269,10 @@ class Call implements TenantCall {
     this.#stopListening = caller.onCancel(() => this.scope.cancel());
     if (caller.cancelled) this.scope.cancel();
     tenant.add(this);
+  }
+
+  waitsForShare(): void {
+    this.#enter("share");
   }
 
   enqueue(digest: Digest): void {
@@ -304,7 +324,8 @@ class Call implements TenantCall {
   async delayRefusal(): Promise<void> {
     if (this.#error === null || this.#isReported(this.#error.message)) return;
     const { clock, refusals } = this.#tenant;
-    const size = this.phase === "load" ? LOAD_BATCH_SIZE : RUN_BATCH_SIZE;
+    const isSlowLoad = this.#error.message === this.#messageFor("slow-load");
+    const size = isSlowLoad ? LOAD_BATCH_SIZE : RUN_BATCH_SIZE;
     await awaitInScope(
       refusals.wait(size),
       this.#caller,

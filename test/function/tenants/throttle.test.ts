@@ -104,6 +104,22 @@ describe("tenant throttle: slow loads", () => {
     expect(metrics.counted).toEqual(Array(101).fill("throttled slow-load"));
   });
 
+  it.each([
+    ["slow-load", () => undefined],
+    ["slow-run", (holder) => holder.started()],
+  ])(
+    "reports %s for the calls that wait for request memory, by what its holder does",
+    (reason, advance) => {
+      const calls = enter(20);
+      advance(calls[0]);
+      for (const call of calls.slice(1)) call.waitsForShare();
+
+      vi.advanceTimersByTime(5_000);
+
+      expect(metrics.counted).toEqual(Array(16).fill(`throttled ${reason}`));
+    },
+  );
+
   it("treats the wait for optimized code as a load", () => {
     const calls = queue(10);
     for (const call of calls) {

@@ -6,26 +6,33 @@ import {
 } from "../common/request-scope.js";
 import type { RequestShare } from "./request-share.js";
 
+interface LargeRequest {
+  readonly group: Group;
+  readonly bytes: number;
+  /** Whether its step uses the response cache. */
+  readonly usesCache: boolean;
+}
+
 /**
  * A large request's place in the queue for its group's share of request memory. The call continues
  * until it calls {@link wait}, so that a cached response waits for no other call's run. It can be
  * refused before that, because a slow load holds the request's memory too.
  */
-export class ShareClaim {
-  /** Cancelled when the caller cancels or the claim is refused. */
+export class ShareTicket {
+  /** Cancelled when the caller cancels or the call is refused. */
   readonly scope: CancellableScope;
-  /** Why the claim was refused. It replaces the error of the cancelled work. */
+  /** Why the call was refused. It replaces the error of the cancelled work. */
   refusal: unknown;
   readonly #entered: Promise<() => void>;
-  #isBlocked = false;
+  #isBlocked: boolean;
   #hasShare = false;
 
   constructor(
     share: RequestShare,
-    group: Group,
-    bytes: number,
+    { group, bytes, usesCache }: LargeRequest,
     caller: RequestScope,
   ) {
+    this.#isBlocked = !usesCache;
     this.scope = createRequestScope({ deadlineAtMs: caller.deadlineAtMs });
     caller.onCancel(() => this.scope.cancel());
     if (caller.cancelled) this.scope.cancel();
