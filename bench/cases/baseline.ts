@@ -1,3 +1,4 @@
+import { readFile } from "node:fs/promises";
 import { join } from "node:path";
 
 import { PROGRAM } from "../../test/support/harness/command.js";
@@ -15,6 +16,9 @@ import {
 } from "../bench.js";
 import { type LoadPlan, requireAllOk } from "../load-client.js";
 import { cpuUs } from "../process-usage.js";
+import { realisticStates } from "../realistic-state.js";
+import { type BenchRegistry, startRegistry } from "../registry.js";
+import { type RequestParts, smallState } from "../request.js";
 import { formatUs, ratioRow, type Row } from "../table.js";
 import { prepareHook } from "./restricted.js";
 
@@ -22,6 +26,10 @@ type Load = Pick<LoadPlan, "concurrency" | "roundCalls">;
 
 const BY_NAME = `permit (principal, action == Action::"composeResource", resource)
 when { context.name != "" };`;
+const NAMED_KINDS = `permit (principal, action == Action::"pullModule", resource);
+permit (principal, action == Action::"composeResource", resource)
+when { resource in [Kind::"core/ConfigMap", Kind::"sql.cloud.example.org/Instance"]
+       && context has objectNamespace && context.objectNamespace == principal.namespace };`;
 const FIFTY_RESOURCES: Load = { concurrency: 16, roundCalls: 200 };
 const SMALL_CALLS: Load = { concurrency: 64, roundCalls: 1_000 };
 /** Leaves room for the noise between two runs of one build. */
@@ -38,6 +46,8 @@ export const baseline: Case = {
     const { compositionPolicy, hook, parts, policyFile } =
       await prepareHook(bench);
     const pinned = { ...parts, module: { path: hook.path } };
+    const wasm = await readFile(join(bench.moduleDir, hook.path));
+    const registry = await startRegistry(wasm, false);
     const steps = {
       "no policy": pinned,
       "a response policy": { ...pinned, compositionPolicy: BY_NAME },
@@ -46,6 +56,7 @@ export const baseline: Case = {
         compositionPolicy,
         profile: "restricted",
       },
+      "a tenant's named permit": tenantStep(registry),
     } as const;
     const servers: ServerProcess[] = [];
     try {
@@ -73,9 +84,26 @@ export const baseline: Case = {
       return rows;
     } finally {
       for (const server of servers) await server.stop();
+      await registry.close();
     }
   },
 };
+
+/** A step whose XR chooses an OCI module. No earlier step desires its resources, so it adds them all. */
+function tenantStep({
+  authority,
+  digest,
+  repository,
+}: BenchRegistry): Partial<RequestParts> {
+  const xr = smallState({
+    hook: { ref: `${authority}/${repository}@${digest}` },
+  });
+  return {
+    module: { type: "OCI", from: "spec.hook" },
+    compositionPolicy: NAMED_KINDS,
+    observed: realisticStates(50, undefined, xr).observed,
+  };
+}
 
 async function compare(
   { client, quick }: Bench,

@@ -24,9 +24,8 @@ export const confinement: Case = {
 };
 
 async function row(what: string, isClaim: boolean): Promise<Row> {
-  const actions = ["composeResource", "requireResource"] as const;
   const without = await cpuUsPerCheck(null);
-  const confined = await cpuUsPerCheck({ isClaim, actions });
+  const confined = await cpuUsPerCheck({ isClaim, hasProfile: false });
   return {
     measurement: `default confinement, ${what}, ${RESOURCES} realistic resources, CPU`,
     result: formatUs(confined),

@@ -117,9 +117,9 @@ const RESPONSE = {
 
 /** Permits {@link RESPONSE}, with rules that read the attributes that cost the most. */
 const RESPONSE_RULES = `
-  permit (principal, action == Action::"composeResource", resource)
+  @unconfined permit (principal, action == Action::"composeResource", resource)
   unless { context.labelKeys.contains("a") || context.annotationKeys.contains("a") };
-  permit (principal, action == Action::"requireResource", resource)
+  @unconfined permit (principal, action == Action::"requireResource", resource)
   when { context has namespace && context.namespace == principal.namespace };
   permit (principal, action == Action::"setCondition", resource) when { resource.type like "Hook*" };
   permit (principal, action == Action::"setContext", resource);`;

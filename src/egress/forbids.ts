@@ -21,7 +21,7 @@ export type ForbidCheck = (
 
 /**
  * Creates the check for one run. It evaluates one request at a time, so that a run has at most one
- * job in the policy engine's queue, which all tenants share.
+ * job in the policy engine's queue, which all tenants share. That job ends with its request.
  */
 export function createForbidCheck(findForbid: FindEgressForbid): ForbidCheck {
   const enqueue = pLimit(1);
@@ -37,8 +37,10 @@ export function createForbidCheck(findForbid: FindEgressForbid): ForbidCheck {
       );
     const policy = await enqueue(async () => {
       signal.throwIfAborted();
-      return await findForbid(rule, { host, method, path: url.pathname }).catch(
+      const request = { host, method, path: url.pathname };
+      return await findForbid(rule, request, signal).catch(
         (thrown: unknown) => {
+          signal.throwIfAborted();
           const message = "the policy engine could not evaluate the request";
           throw asDenial(new EgressFailure("error", message, thrown));
         },

@@ -214,6 +214,7 @@ function grantAllPolicy(): CompiledPolicy {
       denyLists: {},
       forbidsEgressByPath: false,
       permitted: [],
+      lifts: { composeResource: new Map(), requireResource: new Map() },
       mayForbidUrls: false,
       pullNeedsXr: false,
       reads: [],

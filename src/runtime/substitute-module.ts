@@ -6,10 +6,12 @@ import { isJsonObject, member } from "../util/formats/json.js";
 /**
  * Returns an admission that checks `source` in place of each Input's `module` field. A step keeps the
  * rules for `module.from` and its type, and its pull credential is still not meant for the module.
+ * @param isHook whether to apply the rules for a tenant's module to a step without `module.from` too
  */
 export function withSubstitutedModule(
   admission: Admission,
   source: JsonObject,
+  isHook = false,
 ): Admission {
   return {
     ...admission,
@@ -17,7 +19,7 @@ export function withSubstitutedModule(
       const replaced = objectAt(input, "module");
       const admitted = admission.readInput(
         { ...input, module: source },
-        fromTypeOf(replaced),
+        fromTypeOf(replaced) ?? (isHook ? "OCI" : undefined),
       );
       const name = member(objectAt(replaced, "oci"), "credentials");
       return typeof name === "string"

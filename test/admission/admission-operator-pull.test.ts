@@ -1,4 +1,4 @@
-/** The operator policy's `forbid` rules for `pullModule`. */
+/** The operator policy's `forbid` rules for a pull. */
 import { afterAll, describe, expect, it } from "vitest";
 
 import { compositeFromJson } from "../../src/admission/index.js";
@@ -25,6 +25,8 @@ const http = (url: string, rest = {}) => ({
 });
 const pull = (effect: string, rest: string) =>
   `${effect} (principal, action == Action::"pullModule", ${rest};`;
+const spend = (effect: string, rest: string) =>
+  `${effect} (principal, action == Action::"spendCredential", ${rest};`;
 const forbid = (prefix: string) =>
   pull("forbid", `resource in Repository::"${prefix}")`);
 const REFUSED = { code: "pull-refused" };
@@ -41,7 +43,8 @@ async function choose(
   { namespace = "a", spec = {} } = {},
 ) {
   const admission = await admissionUnder(policy);
-  const compositionPolicy = pull("permit", "resource)");
+  const compositionPolicy =
+    pull("permit", "resource)") + spend("permit", "resource)");
   return await admission.chooseSource(
     admission.readInput({ ...greeterInput, module, compositionPolicy }),
     compositeFromJson({ kind: "App", metadata: { namespace }, spec }),
@@ -57,8 +60,7 @@ describe("the operator's forbid for a location", () => {
       "forbid",
       'resource) unless { resource in Repository::"ghcr.io/good" }',
     ),
-    forbid("ghcr.io/bad") +
-      pull("permit", 'resource in Repository::"ghcr.io/bad")'),
+    forbid("ghcr.io/bad") + pull("permit", "resource)"),
   ])("refuses only that location under %s", async (policy) => {
     await expect(choose(policy, oci("ghcr.io/bad/a"))).rejects.toMatchObject({
       ...REFUSED,
@@ -146,6 +148,75 @@ describe("the operator's forbid for a location", () => {
     },
   ])("does not refuse $name", async ({ policy, module }) => {
     expect(await choose(policy, module)).toMatchObject({ kind: "module" });
+  });
+});
+
+it("the forbid that replaces the operator's permits allows only their sources", async () => {
+  const permits =
+    pull("permit", 'resource in Repository::"ghcr.io/good")') +
+    pull(
+      "permit",
+      'resource) when { resource in Repository::"ghcr.io/own" && principal.namespace == "a" }',
+    );
+  const { message } = await engine.compile(permits, "operator");
+  const remedy = message.slice(message.indexOf("forbid ("));
+
+  for (const location of ["ghcr.io/good/a", "ghcr.io/own/a"])
+    expect(await choose(remedy, oci(location))).toMatchObject({
+      kind: "module",
+    });
+  for (const location of ["ghcr.io/bad/a", "ghcr.io/own/a"])
+    await expect(
+      choose(remedy, oci(location), { namespace: "b" }),
+    ).rejects.toMatchObject(REFUSED);
+});
+
+describe.each([
+  spend("forbid", 'resource == Credential::"registry")'),
+  spend("forbid", 'resource) when { principal.namespace == "a" }'),
+  spend(
+    "forbid",
+    'resource) when { context.repository in Repository::"ghcr.io/good" }',
+  ),
+  'forbid (principal, action, resource == Credential::"registry");',
+])("the operator's %s", (policy) => {
+  const chosen = { type: "OCI", from: "spec.module" };
+  const withCredential = (location: string, credentials: string) => ({
+    ...oci(location).oci,
+    credentials,
+  });
+  const source = withCredential("ghcr.io/good/a", "registry");
+
+  it("refuses the pull credential that an XR names", async () => {
+    await expect(
+      choose(policy, chosen, { spec: { module: source } }),
+    ).rejects.toMatchObject({
+      code: "spend-refused",
+      message: expect.stringContaining(
+        'forbids pulling "ghcr.io/good/a" with credentials "registry"',
+      ),
+    });
+  });
+
+  it("leaves other pulls, a pinned step's credential, and pulls that it exempts", async () => {
+    const other = {
+      namespace: "b",
+      spec: { module: withCredential("ghcr.io/other/a", "other") },
+    };
+    const exempting = policy.replace(
+      /;$/u,
+      " unless { context has repository };",
+    );
+
+    for (const pulled of [
+      choose(policy, chosen, other),
+      choose(policy, chosen, { spec: { module: oci("ghcr.io/good/a").oci } }),
+      choose(policy, { type: "OCI", oci: source }),
+      ...(policy.includes("context.")
+        ? []
+        : [choose(exempting, chosen, { spec: { module: source } })]),
+    ])
+      expect(await pulled).toMatchObject({ kind: "module" });
   });
 });
 

@@ -68,13 +68,10 @@ afterAll(() => registry.stop());
 
 /** Writes one step, as a Composition with its XR and as a recorded request. */
 function writeFiles(scenario: Scenario): void {
-  const { chosen, credentials = [], module, name, permit } = scenario;
+  const { chosen, credentials = [], module, name, permit = "" } = scenario;
   const { metadata, spec } = XRS[scenario.xr];
   const xr = { ...TYPE, metadata, spec: { ...spec, module: chosen } };
-  const compositionPolicy = ["pullModule", permit ?? []]
-    .flat()
-    .map((one) => `permit (principal, action == Action::"${one}", resource);`)
-    .join("\n");
+  const compositionPolicy = `permit (principal, action == Action::"pullModule", resource); ${permit}`;
   const input = {
     apiVersion: "wasm.fn.crossplane.io/v1",
     kind: "Input",
@@ -178,12 +175,12 @@ describe.each(COMMANDS)("%s", (command) => {
 
     it.each(["namespaced", "claimed"] as const)(
       "refuses a resource selector for a %s XR",
-      (xr) => expectRefusal(hook("reader", xr), "names requireResource"),
+      (xr) => expectRefusal(hook("reader", xr), "by kind (requireResource)"),
     );
 
     it.each(["claimed", "nested"] as const)(
       "refuses a composed resource for a %s XR",
-      (xr) => expectRefusal(hook("composer", xr), "names composeResource"),
+      (xr) => expectRefusal(hook("composer", xr), "by kind (composeResource)"),
     );
 
     it.each(["namespaced", "cluster-scoped"] as const)(
@@ -191,11 +188,16 @@ describe.each(COMMANDS)("%s", (command) => {
       (xr) => expectSuccess(hook("composer", xr)),
     );
 
-    it("is lifted by a permit", () =>
-      expectSuccess({
-        ...hook("composer", "claimed"),
-        permit: "composeResource",
-      }));
+    const compose = (resource: string) => ({
+      ...hook("composer", "claimed"),
+      permit: `permit (principal, action == Action::"composeResource", ${resource});`,
+    });
+
+    it("is lifted by a permit that names the kind", () =>
+      expectSuccess(compose('resource == Kind::"core/ConfigMap"')));
+
+    it("is not lifted by a permit for any kind", () =>
+      expectRefusal(compose("resource"), "by kind (composeResource)"));
 
     it("does not apply to a Path module that the XR chooses", () =>
       expectSuccess({

@@ -108,7 +108,8 @@ describe("a claim's hook", () => {
     modifying.input.compositionPolicy = withTestRegistry(
       codeBlock(PAGE, "cedar", "composeResource"),
     );
-    const permitAdding = `permit (principal, action == Action::"composeResource", resource)
+    const permitAdding = `permit (principal, action == Action::"composeResource",
+        resource == Kind::"apiextensions.crossplane.io/EnvironmentConfig")
       when { context.change == "add" && context.nameGenerated };`;
     const restricted = hookStep();
     restricted.input.compositionPolicy += permitAdding;

@@ -91,7 +91,7 @@ beforeAll(() => {
     pipeline(
       hookStepWithoutProfile(`
     permit (principal, action == Action::"composeResource", resource) when { context.change == "add" };
-    permit (principal, action == Action::"requireResource", resource);
+    @unconfined permit (principal, action == Action::"requireResource", resource);
     forbid (principal, action, resource) when { resource == Kind::"core/Secret" };`),
     ),
   );
@@ -170,13 +170,13 @@ const attacks: Attack[] = [
     name: "adding a ConfigMap to another namespace by default",
     kinds: ["LegacyDefaultAppClaim"],
     script: () => adding({ namespace: VICTIM, name: "planted" }),
-    refusal: "which no policy permits (composeResource)",
+    refusal: "does not permit by kind (composeResource)",
   },
   {
     name: "reading another namespace's Secret by default",
     kinds: DEFAULTS,
     script: () => requiring({ kind: "Secret", matchName: "settings" }),
-    refusal: "which no policy permits (requireResource)",
+    refusal: "does not permit by kind (requireResource)",
   },
   {
     name: "choosing a generateName",

@@ -25,8 +25,8 @@ export class Tenant {
   readonly #object: KubeObject;
 
   /** Creates the XR or claim without a hook, and waits for the platform's resources. */
-  constructor(kind: string, spec: object = {}) {
-    const metadata = { name: "shop", namespace: this.namespace };
+  constructor(kind: string, spec: object = {}, labels = {}) {
+    const metadata = { name: "shop", namespace: this.namespace, labels };
     this.#object = { apiVersion: API_VERSION, kind, metadata };
     createNamespace(this.namespace);
     // Clean up after the test, because the XR's reconciles would slow down later tests.

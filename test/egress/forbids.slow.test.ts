@@ -67,7 +67,7 @@ async function open(
       buildRequest({ url: `http://${target}` }),
       new AbortController().signal,
     );
-  return { decisions: lines, get, rig, rules, seen };
+  return { decisions: lines, egress, get, rig, rules, seen };
 }
 
 const chain = (test: (at: number) => string) =>
@@ -364,6 +364,35 @@ describe("egress/forbids", () => {
     expect(textOf(host)).toContain("the host is longer than 253");
     expect(textOf(path)).toContain("the encoded path is longer than 8192");
     expect(decisions).toEqual([]);
+  });
+
+  it.each([
+    { name: "drops the queued decisions of runs that have ended", ends: true },
+    { name: "makes the decisions of runs that still wait", ends: false },
+  ])("$name", async ({ ends }) => {
+    const composition = `${PERMIT} ${FORBID} when { context.path like "/admin*" };`;
+    const { decisions, egress, rig } = await open({ composition });
+    const controller = new AbortController();
+    const send = (path: string, signal: AbortSignal) =>
+      rig
+        .open({ ...egress })
+        .send(
+          buildRequest({ url: `http://a.example.com/admin/${ends}/${path}` }),
+          signal,
+        );
+
+    const sending = Array.from({ length: 200 }, (_, at) =>
+      send(`${at}`, controller.signal),
+    );
+    await nextTurn();
+    if (ends) controller.abort();
+    await Promise.all(sending);
+    // The queue is first in, first out, so this decision is its last.
+    await send("last", new AbortController().signal);
+
+    // A layer logs its first 32 refusals.
+    if (ends) expect(decisions.length).toBeLessThan(32);
+    else expect(decisions.length).toBe(32);
   });
 
   it("refuses a policy whose forbid is too deep to apply to requests", async () => {

@@ -16,7 +16,7 @@ const MOST_RESOURCES = 65_000;
 
 /** Each rule reads an attribute that differs between items, so Cedar decides each item. */
 const RULES = `
-  permit (principal, action == Action::"composeResource", resource)
+  @unconfined permit (principal, action == Action::"composeResource", resource)
   when { context.name like "h*" } unless { context.labelKeys.contains("a") };
   permit (principal, action == Action::"setCondition", resource) when { resource.type like "h*" };
   permit (principal, action == Action::"setContext", resource);`;

@@ -4,6 +4,7 @@ import type {
   PolicyLayer,
   AuthorizationRequest,
 } from "./actions.js";
+import type { Lift } from "./rules/lifting-permits.js";
 import type { ResponseRules } from "./rules/response-rules.js";
 
 /** The maximum size of a policy, in UTF-8 bytes. */
@@ -55,6 +56,8 @@ export interface Decision {
    * the rule's `@id("…")`, escaped and truncated to 120 characters, or `policy<n>` by position.
    */
   readonly rules: readonly string[];
+  /** Set if a matching `permit` lifts the default for tenants. */
+  readonly lift?: Lift;
 }
 
 /**

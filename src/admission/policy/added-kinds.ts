@@ -1,9 +1,11 @@
 /** Finds the kinds that a tenant step may add, which the chart's admission policy must cover. */
+import { DEFAULT_KIND } from "./confinement.js";
 import {
   composeSamples,
   type DeclaringStep,
-  refusingLayers,
+  permitsAny,
 } from "./declared-refusals.js";
+import { liftingPermits } from "./lifts.js";
 import type { ResponseLayers } from "./response-layer.js";
 
 /** No policy names this group or kind, so a rule that permits it permits any. */
@@ -11,7 +13,7 @@ const UNNAMED = { group: "unnamed.invalid", kind: "Unnamed" };
 
 /**
  * Lists the kinds as `<group>/<Kind>`, `<group>/*` or `*`: those that a `permit` for additions selects,
- * whatever its conditions, and those for which every layer permits a typical addition.
+ * whatever its conditions, and those for which a typical addition is allowed.
  */
 export async function addedKinds(
   step: DeclaringStep,
@@ -19,13 +21,21 @@ export async function addedKinds(
 ): Promise<string[]> {
   if (layers.composition === null) return [];
   const { added, groups, kinds } = layers.composition.policy.responseRules;
-  const found = new Set(added);
+  const isAnyKindPossible =
+    layers.confinement === null ||
+    liftingPermits(layers, "composeResource").some(
+      ({ lift }) => lift === "unconfined",
+    );
+  const found = new Set(
+    added.map((scope) =>
+      scope === "*" && !isAnyKindPossible ? DEFAULT_KIND : scope,
+    ),
+  );
   for (const scope of [...[...kinds.values()].flat(), ...groups, "*"]) {
     const group = scope === "*" ? UNNAMED.group : scope;
     const kind = scope.includes("/") ? scope : `${group}/${UNNAMED.kind}`;
     const requests = composeSamples(kind, "add", step, layers);
-    const refusing = await refusingLayers("composeResource", requests, layers);
-    if (refusing.length === 0) found.add(scope);
+    if (await permitsAny("composeResource", requests, layers)) found.add(scope);
   }
   return [...found]
     .map((scope) =>

@@ -3,15 +3,17 @@ import type {
   RequireResourceRequest,
   ResourceKind,
 } from "../cedar/actions.js";
-import type { ResponseAction } from "../cedar/rules/response-rules.js";
+import type { ConfinedAction } from "../cedar/rules/lifting-permits.js";
 import type { Declarations } from "../manifest/manifest.js";
-import { type ConfinedRequest, confinementRefusal } from "./confinement.js";
+import { confinementRefusal } from "./confinement-refusal.js";
+import { isConfined } from "./confinement.js";
+import { createLiftCheck } from "./lifts.js";
 import {
   type EvaluatingLayer,
   evaluatingLayers,
+  type KindRequest,
   permitsResponse,
   type ResponseLayers,
-  type ResponseActionRequest,
 } from "./response-layer.js";
 
 /** The facts about a step that are known before its module runs. */
@@ -39,22 +41,17 @@ export async function declaredRefusals(
   const refusals: string[] = [];
   const check = async (
     what: string,
-    action: ResponseAction,
-    requests: readonly (ResponseActionRequest & ConfinedRequest)[],
+    action: ConfinedAction,
+    requests: readonly KindRequest[],
   ) => {
-    // The default reads none of the attributes in which the requests differ.
-    const [sample] = requests;
-    const refusal = sample && confinementRefusal(layers.confinement, sample);
-    if (refusal)
-      refusals.push(`module ${module} declares that it ${what}, ${refusal}`);
-    for (const { displayName } of await refusingLayers(
-      action,
-      requests,
-      layers,
-    ))
-      refusals.push(
-        `module ${module} declares that it ${what}, which the ${displayName} does not permit (${action})`,
-      );
+    const reasons = (await refusingLayers(action, requests, layers)).map(
+      ({ displayName }) =>
+        `which the ${displayName} does not permit (${action})`,
+    );
+    if (reasons.length === 0 && !(await permitsAny(action, requests, layers)))
+      reasons.push(confinementRefusal(action, layers, null));
+    for (const reason of reasons)
+      refusals.push(`module ${module} declares that it ${what}, ${reason}`);
   };
   for (const { kind, changes } of composes)
     for (const change of changes)
@@ -82,10 +79,28 @@ export async function declaredRefusals(
   return refusals;
 }
 
+/** Whether each layer permits one of the requests that the default for tenants leaves. */
+export async function permitsAny(
+  action: ConfinedAction,
+  requests: readonly KindRequest[],
+  layers: ResponseLayers,
+): Promise<boolean> {
+  const isLifted = createLiftCheck(layers, action);
+  const left: KindRequest[] = [];
+  for (const request of requests)
+    if (
+      !isConfined(layers.confinement, request) ||
+      (await isLifted(() => request))
+    )
+      left.push(request);
+  if (left.length === 0) return false;
+  return (await refusingLayers(action, left, layers)).length === 0;
+}
+
 /** Lists the layers that permit none of the requests. */
-export async function refusingLayers(
-  action: ResponseAction,
-  requests: readonly ResponseActionRequest[],
+async function refusingLayers(
+  action: ConfinedAction,
+  requests: readonly KindRequest[],
   layers: ResponseLayers,
 ): Promise<EvaluatingLayer[]> {
   const refusing: EvaluatingLayer[] = [];

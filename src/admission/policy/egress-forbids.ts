@@ -28,7 +28,7 @@ export function egressForbidsOf(
   );
   if (checks.length === 0) return undefined;
 
-  return async (rule, { host, method, path }) => {
+  return async (rule, { host, method, path }, signal) => {
     for (const { layer, mode, name } of checks) {
       const { forbidsEgressByPath } = layer.policy.responseRules;
       // The grant has already decided this request.
@@ -43,7 +43,7 @@ export function egressForbidsOf(
         // If no rule reads the path, all requests to a host share one cached decision.
         sent: { host, path: forbidsEgressByPath ? path : "/" },
       } as const;
-      if (!(await layer.permits(request, mode))) return name;
+      if (!(await layer.permits(request, mode, signal))) return name;
     }
     return null;
   };

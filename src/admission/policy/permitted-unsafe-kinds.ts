@@ -3,31 +3,31 @@ import type { ResourceKind } from "../cedar/actions.js";
 import {
   composeSamples,
   type DeclaringStep,
-  refusingLayers,
+  permitsAny,
 } from "./declared-refusals.js";
 import { groupOf } from "./resource-kind.js";
 import { evaluatingLayers, type ResponseLayers } from "./response-layer.js";
-import { isProviderConfig, PROVIDER_KINDS } from "./unsafe-kinds.js";
+import { isProviderConfig, UNSAFE_KINDS } from "./unsafe-kinds.js";
 
 /** The groups that have a ProviderConfig: a provider's own, but not those of its services. */
 const PROVIDER_GROUP = /^[^.]+(?:\.m)?\.(?:crossplane|upbound)\.io$/u;
 
 /**
  * Lists the unsafe kinds that a step permits: those that a `permit` selects by kind or group, whatever
- * its conditions, and those for which every layer permits a typical request.
+ * its conditions, and those for which a typical request is allowed.
  */
 export async function permittedUnsafeKinds(
   step: DeclaringStep,
   layers: ResponseLayers,
 ): Promise<ResourceKind[]> {
   if (layers.composition === null) return [];
-  if (layers.confinement?.actions.includes("composeResource")) return [];
-  // A step without any rule about composed resources has a more general warning.
-  if (evaluatingLayers(layers, "composeResource").length === 0) return [];
+  // An unconfined step without any rule about composed resources has a more general warning.
+  const hasRules = evaluatingLayers(layers, "composeResource").length > 0;
+  if (!hasRules && layers.confinement === null) return [];
   const { composed, groups, kinds } = layers.composition.policy.responseRules;
   const named = [...kinds.values()].flat();
   const candidates = new Set([
-    ...PROVIDER_KINDS,
+    ...UNSAFE_KINDS,
     ...named.filter(isProviderConfig),
     ...groups
       .filter((group) => PROVIDER_GROUP.test(group))
@@ -42,10 +42,7 @@ export async function permittedUnsafeKinds(
     const isSelected = composed.includes(
       named.includes(kind) ? kind : groupOf(kind),
     );
-    if (
-      isSelected ||
-      (await refusingLayers("composeResource", requests, layers)).length === 0
-    )
+    if (isSelected || (await permitsAny("composeResource", requests, layers)))
       permitted.push(kind);
   }
   return permitted;

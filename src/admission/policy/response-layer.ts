@@ -1,5 +1,6 @@
 import type { AuthorizationRequest } from "../cedar/actions.js";
 import type { CompiledPolicy, DecisionMode } from "../cedar/policy.js";
+import { confinedActions } from "../cedar/rules/lifting-permits.js";
 import {
   type ResponseAction,
   responseActions,
@@ -15,11 +16,14 @@ export type ResponseActionRequest = Extract<
   { action: ResponseAction }
 >;
 
+/** An authorization request to compose or require a kind. */
+export type KindRequest = Extract<ResponseActionRequest, { kind: string }>;
+
 /** The policy layers that evaluate a response. */
 export interface ResponseLayers extends Layers {
   /** Whether every action needs a `permit` in the compositionPolicy, as in the restricted profile. */
   readonly isDefaultDeny: boolean;
-  /** The default that applies before the layers; null = none does. */
+  /** The default for tenants; null = none does. */
   readonly confinement: Confinement | null;
 }
 
@@ -33,7 +37,11 @@ export interface EvaluatingLayer {
 
 /** Whether a policy has a rule about responses. */
 export function hasResponseRules(policy: CompiledPolicy): boolean {
-  return responseActions.some((action) => modeOf(policy, action) !== null);
+  const { lifts } = policy.responseRules;
+  return (
+    responseActions.some((action) => modeOf(policy, action) !== null) ||
+    confinedActions.some((action) => lifts[action].size > 0)
+  );
 }
 
 /** The layers that evaluate an action, the compositionPolicy first. */
@@ -59,10 +67,33 @@ export async function permitsResponse(
   request: ResponseActionRequest,
 ): Promise<boolean> {
   if (!("kind" in request)) return await layer.permits(request, mode);
+  for (const spelled of spelledRequests(request, layer.policy))
+    if (!(await layer.permits(spelled, mode))) return false;
+  return true;
+}
+
+/** Returns a request for each spelling of its kind that a policy has. */
+export function spelledRequests(
+  request: KindRequest,
+  { responseRules: { kinds } }: CompiledPolicy,
+): KindRequest[] {
   const isList =
     request.action === "requireResource" && request.labels !== null;
-  const { kinds } = layer.policy.responseRules;
-  for (const kind of spellingsOf(request.kind, kinds, isList))
-    if (!(await layer.permits({ ...request, kind }, mode))) return false;
+  return spellingsOf(request.kind, kinds, isList).map((kind) => ({
+    ...request,
+    kind,
+  }));
+}
+
+/**
+ * Whether an authorization request equals the previous one. This is cheaper than building a key,
+ * and covers the common case: similar resources have adjacent names.
+ */
+export function isRepeated<Q extends ResponseActionRequest>(
+  request: Q,
+  previous: Q,
+): boolean {
+  for (const part in request)
+    if (request[part] !== previous[part]) return false;
   return true;
 }

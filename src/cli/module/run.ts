@@ -231,7 +231,11 @@ async function runCommand(
       print,
       { logger },
     );
-    const admission = withSubstitutedModule(runtime.admission, found.module);
+    const admission = withSubstitutedModule(
+      runtime.admission,
+      found.module,
+      options.profile !== undefined,
+    );
     let failure: unknown;
     const onFailure = (thrown: unknown): void => {
       failure = thrown;

@@ -186,7 +186,7 @@ export function unsafeKindWarnings(kinds: readonly string[]): Warning[] {
   return [
     {
       code: "unsafe-kind",
-      message: `the composite resource chooses the module (module.from), and the compositionPolicy permits ${escaped(kinds.join(", "), 1000)}: such kinds let a tenant reach Secrets in other namespaces, so permit only other kinds, by name`,
+      message: `the composite resource chooses the module (module.from), and the compositionPolicy permits ${escaped(kinds.join(", "), 1000)}: such kinds let a tenant reach Secrets or other objects in other namespaces, so permit only other kinds, by name`,
       field: ["compositionPolicy"],
     },
   ];

@@ -17,10 +17,12 @@ export interface EgressRule {
 /**
  * Evaluates the policies' `forbid` rules for a request that a granted rule admits. Resolves to the
  * description of the policy that forbids it, or to null. Rejects if there is no decision.
+ * @param signal drops the decision from the policy engine's queue
  */
 export type FindEgressForbid = (
   rule: EgressRule,
   request: Readonly<Record<"host" | "method" | "path", string>>,
+  signal: AbortSignal,
 ) => Promise<string | null>;
 
 /** An IP address range from a `dialAddress` rule. */

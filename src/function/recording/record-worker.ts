@@ -16,6 +16,9 @@ import { createRecordStore, type RecordStoreOptions } from "./record-store.js";
 import type { RecordJob, RecordReply, RecordResult } from "./record-process.js";
 import { requestJson } from "../secrets/request-json.js";
 
+// Without a listener, SIGUSR1 opens Node's debugger, and this process holds unredacted requests.
+process.on("SIGUSR1", () => undefined);
+
 const options = JSON.parse(process.argv[2] ?? "") as RecordStoreOptions;
 const maxContentBytes = Math.min(MAX_RECORDING_BYTES, options.maxBytes);
 

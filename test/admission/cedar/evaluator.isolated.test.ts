@@ -40,6 +40,7 @@ describe("admission/cedar/evaluator", () => {
           denyLists: {},
           forbidsEgressByPath: false,
           permitted: ["pullModule"],
+          lifts: { composeResource: new Map(), requireResource: new Map() },
           mayForbidUrls: false,
           pullNeedsXr: false,
           groups: [],

@@ -46,6 +46,7 @@ export function compiledPolicy(
     responseRules: {
       denyLists: {},
       permitted: [],
+      lifts: { composeResource: new Map(), requireResource: new Map() },
       mayForbidUrls: false,
       pullNeedsXr: false,
       groups: [],

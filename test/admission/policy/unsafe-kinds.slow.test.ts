@@ -31,6 +31,9 @@ describe("unsafe-kind", () => {
     "kubernetes.crossplane.io/Object",
     "kubernetes.m.crossplane.io/ObservedObjectCollection",
     "helm.m.crossplane.io/Release",
+    "tf.m.upbound.io/Workspace",
+    "opentofu.upbound.io/Workspace",
+    "protection.crossplane.io/Usage",
     "aws.m.upbound.io/ProviderConfig",
     "sql.example.org/ClusterProviderConfig",
   ])("warns about %s, whatever the permit's condition", async (kind) => {
@@ -62,8 +65,13 @@ describe("unsafe-kind", () => {
     },
     {
       name: "every kind",
-      policy: permit('resource) when { context.change == "add" }'),
+      policy: `@unconfined ${permit('resource) when { context.change == "add" }')}`,
       want: expect.arrayContaining(["kubernetes.m.crossplane.io/Object"]),
+    },
+    {
+      name: "additions, without naming a kind",
+      policy: permit('resource) when { context.change == "add" }'),
+      want: [],
     },
     {
       name: "ConfigMaps",

@@ -1040,7 +1040,9 @@ ${name}:
 
       it("reports a policy that permits any kind, and another namePrefix", async () => {
         expect(
-          await needsOf(permit("resource)"), { namePrefix: "team-" }),
+          await needsOf(`@unconfined ${permit("resource)")}`, {
+            namePrefix: "team-",
+          }),
         ).toEqual([
           expect.stringContaining("permits any"),
           'admissionPolicy.namePrefixes must include "team-"',

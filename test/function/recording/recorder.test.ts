@@ -1,6 +1,7 @@
 import { fork } from "node:child_process";
 import { once } from "node:events";
 import { readFileSync } from "node:fs";
+import { setTimeout as delay } from "node:timers/promises";
 
 import { expect, it, onTestFinished } from "vitest";
 
@@ -34,6 +35,30 @@ it("records no request that is larger than the directory's limit, and keeps requ
     expect(readFileSync(`/proc/${worker.pid}/coredump_filter`, "utf8")).toBe(
       "00000000\n",
     );
+});
+
+it("opens no debugger on SIGUSR1", async () => {
+  const program = bundled("src/function/recording/record-worker.ts");
+  const options = JSON.stringify({ dir: tempDir(), maxBytes: 100 });
+  const worker = fork(program, [options], {
+    execArgv: ["--inspect-port=0"],
+    serialization: "advanced",
+    stdio: "pipe",
+  });
+  onTestFinished(() => worker.kill());
+  let stderr = "";
+  worker.stderr.on("data", (chunk) => (stderr += chunk));
+  const record = () => {
+    worker.send({ header: { module: {} }, bytes: requestBytes() });
+    return once(worker, "message");
+  };
+  await record();
+
+  worker.kill("SIGUSR1");
+  await delay(300);
+  await record();
+
+  expect(stderr).toBe("");
 });
 
 it("reports an evicted file without parsing its request", () => {

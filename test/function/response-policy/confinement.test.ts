@@ -1,75 +1,32 @@
-/** The default that keeps a tenant's module in its namespace. */
+/** What a tenant's module may do without a `permit`. */
 import { describe, expect, it } from "vitest";
 
-import { greeterInput } from "../fixtures.js";
 import {
   claimedXr,
   clusterXr,
   configMap,
   namespacedXr,
   object,
-  useRefusals,
 } from "./pipeline.js";
+import {
+  composing,
+  labelled,
+  nestedXr,
+  NO_READS,
+  NO_WRITES,
+  rule,
+  SOURCES,
+  status,
+  useTenantRefusals,
+} from "./tenant-step.js";
 
-const refusalOf = useRefusals();
+const refusal = useTenantRefusals();
 
-const digest = `sha256:${"a".repeat(64)}`;
-const SOURCES = {
-  OCI: { ref: `ghcr.io/teams/hook@${digest}` },
-  HTTP: { url: "https://files.example.com/hook.wasm", digest },
-  Path: "greeter.wasm",
-};
-const rule = (effect: string, action: string, rest = "resource)") =>
-  `${effect} (principal, action == Action::"${action}", ${rest};`;
-const PULL = rule("permit", "pullModule");
-
-function labelled({ resource }, claimNamespace: string) {
-  const labels = { "crossplane.io/claim-namespace": claimNamespace };
-  return {
-    resource: { ...resource, metadata: { ...resource.metadata, labels } },
-  };
-}
-const nestedXr = labelled(clusterXr, "team-a");
-
-/** Returns the refusal of a response from a module that the XR chooses. */
-function refusal(
-  { resource },
-  response,
-  { type = "OCI", rules = "", input = {}, desired = {}, ...rest } = {},
-) {
-  const spec = { ...resource.spec, module: SOURCES[type] };
-  return refusalOf({
-    ...rest,
-    response: { meta: { tag: "own" }, ...response },
-    request: {
-      observed: { composite: { resource: { ...resource, spec } } },
-      desired,
-      input: {
-        ...greeterInput,
-        module: { type, from: "spec.module" },
-        compositionPolicy: PULL + rules,
-        ...input,
-      },
-    },
-  });
-}
-
-const composing = (a) => ({ desired: { resources: { a } } });
 const secrets = { all: { apiVersion: "v1", kind: "Secret" } };
 const requiring = { requirements: { resources: secrets } };
 const unsafe = object("kubernetes.m.crossplane.io/v1alpha1", "Object");
-const status = { resource: { status: { ok: true } } };
-
-const NO_READS = "which no policy permits (requireResource)";
-const NO_WRITES = "which no policy permits (composeResource)";
 
 describe("a tenant's required resources", () => {
-  it("are refused with the reason and the remedy", async () => {
-    expect(await refusal(namespacedXr, requiring)).toBe(
-      'required core/Secret (requirements.resources["all"]), which no policy permits (requireResource): Crossplane would use its own permissions to read it for the tenant, in any namespace; to allow it, add a permit that names requireResource to the compositionPolicy or the operator policy',
-    );
-  });
-
   const own = {
     apiVersion: "v1",
     kind: "ConfigMap",
@@ -100,6 +57,62 @@ describe("a tenant's required resources", () => {
 
 describe("the module of a namespaced XR", () => {
   it.each([
+    ["apiextensions.crossplane.io/v1beta1", "EnvironmentConfig"],
+    ["apiextensions.crossplane.io/v1", "Composition"],
+    ["protection.crossplane.io/v1beta1", "Usage"],
+    ["s3.aws.m.upbound.io/v1beta1", "Bucket"],
+    ["apps/v1", "Deployment"],
+    ["example.org/v1", "App"],
+    ["example.org/v1", "ConfigMap"],
+    ["v1", "Secret"],
+    ["v1", "ConfigMapList"],
+  ])("cannot add %s %s", async (apiVersion, kind) => {
+    const response = composing(
+      object(apiVersion, kind, { namespace: "team-a" }),
+    );
+
+    expect(await refusal(namespacedXr, response)).toContain(
+      `"a" (add), which the compositionPolicy ${NO_WRITES}`,
+    );
+  });
+
+  it("can add a ConfigMap, and set its XR's status", async () => {
+    const desired = { resources: { a: configMap() }, composite: status };
+
+    expect(await refusal(namespacedXr, { desired })).toBe("");
+  });
+
+  it("cannot put another kind under the name of an observed or earlier resource", async () => {
+    const a = configMap({ name: "shared", namespace: "team-a" });
+    const response = composing(object("v1", "Namespace"));
+
+    expect(
+      await refusal(namespacedXr, response, { observed: { a } }),
+    ).toContain(NO_WRITES);
+    expect(await refusal(namespacedXr, response, composing(a))).toContain(
+      NO_WRITES,
+    );
+  });
+
+  it("can change or remove an earlier step's resource, but not copy it", async () => {
+    const bucket = (metadata) =>
+      object("s3.aws.m.upbound.io/v1beta1", "Bucket", metadata);
+    const earlier = composing(bucket({}));
+    const labelled = composing(bucket({ labels: { team: "a" } }));
+    const copied = { desired: { resources: { a: bucket({}), b: bucket({}) } } };
+
+    expect(await refusal(namespacedXr, labelled, earlier)).toBe("");
+    expect(await refusal(namespacedXr, {}, earlier)).toBe("");
+    expect(await refusal(namespacedXr, copied, earlier)).toContain('"b" (add)');
+  });
+
+  it("cannot hide a kind behind an apiVersion without a version", async () => {
+    const response = composing(object("helm.m.crossplane.io/", "Release"));
+
+    expect(await refusal(namespacedXr, response)).toContain("composeResource");
+  });
+
+  it.each([
     ["kubernetes.m.crossplane.io/v1alpha1", "Object"],
     ["kubernetes.m.crossplane.io/v1alpha1", "object"],
     ["kubernetes.m.crossplane.io/v1alpha1", "ObjectList"],
@@ -110,40 +123,23 @@ describe("the module of a namespaced XR", () => {
     ["http.m.crossplane.io/v1alpha2", "DisposableRequest"],
     ["aws.m.upbound.io/v1beta1", "ProviderConfig"],
     ["sql.example.org/v1", "clusterproviderconfig"],
-  ])("cannot add %s %s", async (apiVersion, kind) => {
-    const response = composing(object(apiVersion, kind));
+    ["protection.crossplane.io/v1beta1", "Usage"],
+    ["tf.m.upbound.io/v1beta1", "Workspace"],
+    ["opentofu.m.upbound.io/v1beta1", "Workspace"],
+  ])(
+    "can keep or remove an earlier step's %s %s, but not change it",
+    async (apiVersion, kind) => {
+      const unsafe = object(apiVersion, kind);
+      const earlier = composing(unsafe);
+      const changed = { resource: { ...unsafe.resource, spec: { a: 1 } } };
 
-    expect(await refusal(namespacedXr, response)).toContain(NO_WRITES);
-  });
-
-  it.each([
-    ["v1", "ConfigMap"],
-    ["apps/v1", "Deployment"],
-    ["s3.aws.m.upbound.io/v1beta1", "Object"],
-    ["ec2.aws.m.upbound.io/v1beta1", "ManagedPrefixList"],
-    ["eks.aws.m.upbound.io/v1beta1", "IdentityProviderConfig"],
-  ])("can add %s %s", async (apiVersion, kind) => {
-    const response = composing(object(apiVersion, kind));
-
-    expect(await refusal(namespacedXr, response)).toBe("");
-  });
-
-  it("cannot hide a kind behind an apiVersion without a version", async () => {
-    const response = composing(object("helm.m.crossplane.io/", "Release"));
-
-    expect(await refusal(namespacedXr, response)).toContain("composeResource");
-  });
-
-  it("can keep or remove an earlier step's unsafe resource, but not change it", async () => {
-    const earlier = composing(unsafe);
-    const changed = { resource: { ...unsafe.resource, spec: { a: 1 } } };
-
-    expect(await refusal(namespacedXr, earlier, earlier)).toBe("");
-    expect(await refusal(namespacedXr, {}, earlier)).toBe("");
-    expect(await refusal(namespacedXr, composing(changed), earlier)).toContain(
-      `"a" (modify), ${NO_WRITES}`,
-    );
-  });
+      expect(await refusal(namespacedXr, earlier, earlier)).toBe("");
+      expect(await refusal(namespacedXr, {}, earlier)).toBe("");
+      expect(
+        await refusal(namespacedXr, composing(changed), earlier),
+      ).toContain(`"a" (modify), which the compositionPolicy ${NO_WRITES}`);
+    },
+  );
 
   it("is not taken for a claim's because of a label", async () => {
     const xr = labelled(namespacedXr, "team-a");
@@ -164,7 +160,7 @@ describe.each([
     { change: "remove", response: {}, request: earlier },
   ])("cannot $change a resource", async ({ change, response, request }) => {
     expect(await refusal(xr, response, request)).toContain(
-      `core/ConfigMap "a" (${change}), ${NO_WRITES}`,
+      `core/ConfigMap "a" (${change}), which the compositionPolicy ${NO_WRITES}`,
     );
   });
 
@@ -192,31 +188,10 @@ describe("the default for tenants", () => {
     const under = (policy: string, response) =>
       refusal(claimedXr, response, { [layer]: policy });
 
-    it("is lifted only for the action that a permit names", async () => {
-      const reads = rule("permit", "requireResource");
-      const writes = rule("permit", "composeResource");
-
-      expect(await under(reads, both)).toContain(NO_WRITES);
-      expect(await under(writes, both)).toContain(NO_READS);
-      expect(await under(reads + writes, both)).toBe("");
-    });
-
-    it("leaves the decision to a permit for one kind", async () => {
-      const policy = rule(
-        "permit",
-        "composeResource",
-        'resource == Kind::"core/ConfigMap")',
-      );
-
-      expect(await under(policy, composing(configMap()))).toBe("");
-      expect(await under(policy, composing(unsafe))).toContain(
-        "does not permit (composeResource)",
-      );
-    });
-
     it.each([
       'forbid (principal, action, resource == Kind::"core/Service");',
       "permit (principal, action, resource);",
+      rule("permit", "requireResource") + rule("permit", "composeResource"),
       rule("forbid", "requireResource", 'resource == Kind::"core/Service")') +
         rule("forbid", "composeResource", 'resource == Kind::"core/Service")') +
         "permit (principal, action, resource);",

@@ -1,5 +1,5 @@
 /** Splits a rule into terms, and finds out whether each one allows less or more when it matches. */
-import type { Expr, PolicyJson } from "@cedar-policy/cedar-wasm";
+import type { Clause, Expr, PolicyJson } from "@cedar-policy/cedar-wasm";
 
 import { objectsIn } from "../rules/rule-parts.js";
 import { actionsNamedBy, isForEveryAction } from "../rules/structure.js";
@@ -13,13 +13,17 @@ export interface Term {
   readonly restricts: boolean;
 }
 
-/** Whether a match makes the rule apply, is an exception to it, or can be either. */
-type Polarity = "applies" | "exception" | "either";
+/**
+ * Whether a match makes the rule apply, is an exception to it, or can be either. A `case` is the test of
+ * an `if` chain that ends in `else false`: the rule needs one to match, but it may hide a later one.
+ */
+export type Polarity = "applies" | "exception" | "either" | "case";
 
 const NEGATED = {
   applies: "exception",
   exception: "applies",
   either: "either",
+  case: "either",
 } as const satisfies Record<Polarity, Polarity>;
 
 /** The operators that combine tests, in Cedar's JSON format. */
@@ -43,7 +47,7 @@ export function restrictsAction(
 
 /** Whether a term of this polarity can allow less, for any of the rule's actions. */
 export function restrictsWith(rule: PolicyJson, polarity: Polarity): boolean {
-  if (polarity === "either") return true;
+  if (polarity === "either" || polarity === "case") return true;
   const applies = polarity === "applies";
   // A rule for every action does not apply to `requireSignature`.
   if (isForEveryAction(rule)) return (rule.effect === "forbid") === applies;
@@ -58,6 +62,7 @@ export function* termsOf(rule: PolicyJson): Generator<Term> {
     applies: restrictsWith(rule, "applies"),
     exception: restrictsWith(rule, "exception"),
     either: restrictsWith(rule, "either"),
+    case: restrictsWith(rule, "case"),
   };
   yield {
     rule: { ...rule, conditions: [] },
@@ -69,9 +74,8 @@ export function* termsOf(rule: PolicyJson): Generator<Term> {
     principal: UNCONSTRAINED,
     resource: UNCONSTRAINED,
   };
-  for (const { kind, body } of rule.conditions) {
-    const outer = kind === "when" ? "applies" : "exception";
-    for (const [test, polarity] of testsIn(body, outer))
+  for (const condition of rule.conditions) {
+    for (const [test, polarity] of testsIn(condition))
       yield {
         rule: { ...unscoped, conditions: [{ kind: "when", body: test }] },
         polarity,
@@ -80,8 +84,9 @@ export function* termsOf(rule: PolicyJson): Generator<Term> {
   }
 }
 
-/** Iterative, because a long `||` chain is a deep tree. */
-function* testsIn(body: Expr, outer: Polarity): Generator<[Expr, Polarity]> {
+/** Yields the tests of a condition. Iterative, because a long `||` chain is a deep tree. */
+export function* testsIn({ kind, body }: Clause): Generator<[Expr, Polarity]> {
+  const outer = kind === "when" ? "applies" : "exception";
   const unread: [Expr, Polarity][] = [[body, outer]];
   for (let next = unread.pop(); next; next = unread.pop()) {
     const [expr, polarity] = next;
@@ -95,11 +100,20 @@ function* testsIn(body: Expr, outer: Polarity): Generator<[Expr, Polarity]> {
       unread.push(
         [choice.else, polarity],
         [choice.then, polarity],
-        [choice.if, "either"],
+        [
+          choice.if,
+          polarity === "applies" && endsInFalse(expr) ? "case" : "either",
+        ],
       );
     else if (hasNestedTest(expr)) yield [expr, "either"];
     else yield [expr, "!=" in expr ? negated : polarity];
   }
+}
+
+function endsInFalse(expr: Expr): boolean {
+  const choice = (expr as Connectives)["if-then-else"];
+  if (choice) return endsInFalse(choice.else);
+  return "Value" in expr && expr.Value === false;
 }
 
 /** Whether a test has another as an operand, as in `(a == b) == false`. */

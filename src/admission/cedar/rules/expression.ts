@@ -9,6 +9,7 @@ export interface Expression {
   readonly "||"?: Operands;
   readonly "=="?: Operands;
   readonly "!="?: Operands;
+  readonly in?: Operands;
   readonly contains?: Operands;
   readonly containsAll?: Operands;
   readonly containsAny?: Operands;

@@ -71,7 +71,7 @@ export const STEP_NAME = "run";
  * every change.
  */
 const ADD_ONLY_POLICY =
-  'permit (principal, action == Action::"composeResource", resource) when { context.change == "add" };';
+  '@unconfined permit (principal, action == Action::"composeResource", resource) when { context.change == "add" };';
 
 /**
  * Builds the request that the options describe.

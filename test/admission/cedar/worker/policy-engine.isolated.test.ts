@@ -80,6 +80,7 @@ describe("admission/cedar/worker/policy-engine", () => {
           denyLists: {},
           forbidsEgressByPath: false,
           permitted: ["pullModule"],
+          lifts: { composeResource: new Map(), requireResource: new Map() },
           mayForbidUrls: false,
           pullNeedsXr: false,
           groups: [],
@@ -641,7 +642,10 @@ describe("admission/cedar/worker/policy-engine", () => {
         "returns allowed=$want for $name",
         async ({ policy, principal, request, want }) => {
           const { allowed } = await engine.decide(
-            await compiled(policy, "operator"),
+            await compiled(
+              policy,
+              request.action === "pullModule" ? undefined : "operator",
+            ),
             principal ?? NO_PRINCIPAL,
             request,
           );
@@ -1417,6 +1421,7 @@ const COMPILED: JobReply = {
       denyLists: {},
       forbidsEgressByPath: false,
       permitted: [],
+      lifts: { composeResource: new Map(), requireResource: new Map() },
       mayForbidUrls: false,
       pullNeedsXr: false,
       groups: [],
