@@ -29,7 +29,9 @@ when { context.name != "" };`;
 const NAMED_KINDS = `permit (principal, action == Action::"pullModule", resource);
 permit (principal, action == Action::"composeResource", resource)
 when { resource in [Kind::"core/ConfigMap", Kind::"sql.cloud.example.org/Instance"]
-       && context has objectNamespace && context.objectNamespace == principal.namespace };`;
+       && context has objectNamespace && context.objectNamespace == principal.namespace };
+permit (principal, action == Action::"composeResource", resource)
+when { context.target == "composite" };`;
 const FIFTY_RESOURCES: Load = { concurrency: 16, roundCalls: 200 };
 const SMALL_CALLS: Load = { concurrency: 64, roundCalls: 1_000 };
 /** Leaves room for the noise between two runs of one build. */
