@@ -116,7 +116,7 @@ describe("by default, a namespaced XR's module", () => {
         apiVersion: "protection.crossplane.io/v1beta1",
         kind: "Usage",
         spec: {
-          reason: "locked",
+          by: ref({ name: "own" }),
           of: ref({ namespace: VICTIM, name: "theirs" }),
         },
       }),

@@ -23,7 +23,7 @@ export type KindRequest = Extract<ResponseActionRequest, { kind: string }>;
 export interface ResponseLayers extends Layers {
   /** Whether every action needs a `permit` in the compositionPolicy, as in the restricted profile. */
   readonly isDefaultDeny: boolean;
-  /** The default for tenants; null = none does. */
+  /** The default for tenants, which applies after the layers; null = none applies. */
   readonly confinement: Confinement | null;
 }
 

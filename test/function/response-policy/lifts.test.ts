@@ -181,7 +181,7 @@ describe("a refusal's remedy", () => {
 
   it("names the kind, and gives the rules", async () => {
     expect(await refusal(namespacedXr, addsDeployment)).toBe(
-      `composed apps/Deployment "a" (add), which the compositionPolicy does not permit by kind (composeResource): Crossplane would apply it with its own permissions, and no namespace limits a cluster-scoped kind; if that is safe for every tenant, add this to the compositionPolicy: ${compose(`resource == ${DEPLOYMENT}) when { ${OWN_NAMESPACE} }`)} ${compose()}`,
+      `composed apps/Deployment "a" (add), which the compositionPolicy does not permit by kind (composeResource): Crossplane would apply it with its own permissions, and no namespace limits a cluster-scoped kind; if that is safe for every tenant, add this to the compositionPolicy: ${compose(`resource == ${DEPLOYMENT}) when { context.change == "add" && ${OWN_NAMESPACE} }`)} ${when('context.change != "add" || resource == Kind::"core/ConfigMap"')}`,
     );
   });
 
@@ -224,13 +224,31 @@ describe("a refusal's remedy", () => {
     );
   });
 
+  it("permits only the change that was refused, and warns of an unsafe kind", async () => {
+    const release = (labels) =>
+      composing(object("helm.m.crossplane.io/v1beta1", "Release", { labels }));
+    const earlier = release({});
+    const message = await refusal(namespacedXr, release({ a: "b" }), earlier);
+    const rules = remedyIn(message);
+
+    expect(message).toContain("this kind reaches other namespaces");
+    expect(
+      await refusal(namespacedXr, release({ a: "b" }), { rules, ...earlier }),
+    ).toBe("");
+    expect(await refusal(namespacedXr, earlier, { rules })).toContain(
+      '"a" (add)',
+    );
+  });
+
   it("does not widen the step's own rules", async () => {
     const message = await refusal(namespacedXr, addsDeployment, {
       rules: when(OWN_NAMESPACE),
     });
 
     expect(remedyIn(message)).toBe(
-      compose(`resource == ${DEPLOYMENT}) when { ${OWN_NAMESPACE} }`),
+      compose(
+        `resource == ${DEPLOYMENT}) when { context.change == "add" && ${OWN_NAMESPACE} }`,
+      ),
     );
   });
 

@@ -51,6 +51,18 @@ describe("an exception that a wider manifest gets around", () => {
       forbid('when { context.path like "/debug*" }'),
     permit(`unless { ${ADMIN} }`) +
       forbid(`when { resource in HostPattern::"example.org" && ${ADMIN} }`),
+    permit(`unless { ${ADMIN} }`) +
+      forbid(`when { context.method == "DELETE" && ${ADMIN} }`),
+    permit(`unless { resource == ${VAULT} }`) +
+      forbid(`when { principal.namespace == "c" && resource == ${VAULT} }`),
+    permitAny(
+      `when { resource in [HostPattern::"api.example.com", ${VAULT}] } unless { ${ADMIN} }`,
+    ) + forbid(`when { resource.host == "api.example.com" && ${ADMIN} }`),
+    permit('unless { resource.host == "*.internal.example.com" }'),
+    permit(
+      `when { principal.namespace like "team-*" && context.port == 8443 && context.scheme == "http" } unless { ${ADMIN} }`,
+    ),
+    `permit (${EGRESS} == HostPattern::"*.example.com") unless { ${ADMIN} };`,
   ])(
     "is refused, and loads with the forbid of the message: %s",
     async (policy) => {
@@ -106,6 +118,17 @@ it.each([
     forbid('when { context.path == "" || context.path == "/" }'),
   permit(`unless { resource == ${VAULT} }`) +
     forbid('when { resource.host like "\\*.*" }'),
+  permit(
+    'when { if context.path like "/upload*" then ["GET", "POST"].contains(context.method) else context.method == "GET" }',
+  ),
+  permit(`when { context.method == "GET" } unless { ${ADMIN} }`) +
+    permit(`when { ${ADMIN} }`),
+  permit(`when { context.path == "/v1" } unless { ${ADMIN} }`),
+  permit(`unless { resource == ${VAULT} }`) +
+    permit('when { principal.namespace == "platform" }') +
+    forbid(
+      `when { resource == ${VAULT} } unless { principal.namespace == "platform" }`,
+    ),
 ])("an exception that holds loads: %s", async (policy) => {
   expect(await errorOf(policy)).toBeNull();
 });
