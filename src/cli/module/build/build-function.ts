@@ -10,7 +10,7 @@ import { adapterOf } from "../init/adapter.js";
 import { hasAdapter } from "../init/upgrade.js";
 import { MANIFEST_NAME, shownPath } from "../shared/project-files.js";
 import type { AdapterCache } from "./adapter-cache.js";
-import { checkGoScript, planGo } from "./go.js";
+import { planGo } from "./go.js";
 import { functionFolder } from "./go-paths.js";
 import { manifestFor } from "./manifest.js";
 import type { WithOutputDir } from "./output-dir.js";
@@ -49,7 +49,6 @@ export async function buildFunction(
   const own = await findOwnAdapter(folder, language);
   if (own !== null) {
     print(`using ${own.description}`);
-    if (language === "go") await checkGoScript(folder, print);
     return await withOutputDir(folder, own.name, (out) => own.build(env, out));
   }
 

@@ -1,27 +1,23 @@
 /** Finds a Go function's main package, and the files that the build adds to it. */
 import { join, posix } from "node:path";
 
-import { NoFunctionError } from "../init/conversion.js";
 import {
-  IGNORE_CONSTRAINT,
-  instantiation,
-  MAIN_NOT_RUN,
-  MODULE_FILE,
-  redactionFailure,
-  saveAdvice,
-  SETUP_LOST,
-} from "../init/go-entry.js";
+  type IncompleteEntryError,
+  NoFunctionError,
+} from "../init/conversion.js";
+import { IGNORE_CONSTRAINT } from "../init/go-entry.js";
 import {
   callsServe,
   choosePackage,
   findMainPackages,
   GO_SDK,
   type GoModule,
+  importsAdapter,
+  MODULE_FILE,
   startsOwnServer,
 } from "../init/go-main.js";
+import { ownServerError } from "../init/go-own-server.js";
 import { shownPath } from "../shared/project-files.js";
-
-const ADAPTER_IMPORT = /\/wasmfn"/u;
 
 export interface GoProject {
   /** The directory of go.mod. All other paths are relative to it. */
@@ -36,9 +32,8 @@ export interface GoEntry {
   readonly source: string;
   /** `guessed`: the program's own code never mentions the SDK, so it may be an unrelated tool. */
   readonly origin: "guessed" | "inferred" | "project";
-  readonly notes: readonly string[];
-  /** Why the build must fail. The notes have the details and the remedy. */
-  readonly failure?: string;
+  /** Set if the build must stop until the author saves an entry point. */
+  readonly failure?: IncompleteEntryError;
 }
 
 /**
@@ -55,7 +50,7 @@ export function findGoEntry(project: GoProject, folder: string): GoEntry {
   const withOwnServer = mains(startsOwnServer);
   const configured = [...sources]
     .filter(([path]) => posix.basename(path) === MODULE_FILE)
-    .filter(([, text]) => ADAPTER_IMPORT.test(text))
+    .filter(([, text]) => importsAdapter(text))
     .map(([path]) => posix.dirname(path))
     .filter((path) => isWithin(path, folder));
   const certain = [...new Set([...serving, ...withOwnServer, ...configured])];
@@ -75,57 +70,24 @@ export function findGoEntry(project: GoProject, folder: string): GoEntry {
   if (mainPackage === null) throw noGoFunction(join(root, folder));
 
   const moduleGo = posix.join(mainPackage, MODULE_FILE);
-  const file = shownPath(join(root, moduleGo));
   if (configured.includes(mainPackage)) {
     const text = sources.get(moduleGo) ?? "";
     const source = text.replace(IGNORE_CONSTRAINT, "//go:build wasip1");
-    const entry = { path: moduleGo, source, origin: "project" } as const;
-    const failure = redactionFailure(goModule.path, sources, mainPackage, file);
-    if (failure === null) return { ...entry, notes: [] };
-    return { ...entry, notes: [failure], failure };
+    return { path: moduleGo, source, origin: "project" };
   }
 
   // The project may have an unrelated module.go.
   const path = posix.join(mainPackage, "wasmfn_entry.go");
   if (serving.includes(mainPackage) || !withOwnServer.includes(mainPackage)) {
     const source = initSource(goModule, "\twasmfn.Main(main)\n");
-    return {
-      path,
-      source,
-      origin: likely === null ? "guessed" : "inferred",
-      notes: [],
-    };
+    return { path, source, origin: likely === null ? "guessed" : "inferred" };
   }
-  const { value, dropped, reminders } = instantiation(
-    goModule.path,
-    sources,
-    root,
-    mainPackage,
+  const failure = ownServerError(
+    { root, folder: mainPackage, sources },
+    (comments, value) =>
+      `//go:build ignore\n\n${initSource(goModule, `${comments}\twasmfn.Run(${value})\n`)}`,
   );
-  const source = initSource(goModule, `${reminders}\twasmfn.Run(${value})\n`);
-  const entry = { path, source, origin: "inferred" } as const;
-  if (dropped.length === 0)
-    return { ...entry, notes: [`note: ${MAIN_NOT_RUN}`] };
-  const advice = saveAdvice(file, sources.has(moduleGo));
-  const note = `${SETUP_LOST}: ${advice}:\n\n//go:build ignore\n\n${source}`;
-  return { ...entry, notes: [note], failure: SETUP_LOST };
-}
-
-/** Returns an error message if the project's own ./build would drop the log redaction of `main`. */
-export function scriptFailure({
-  root,
-  goModule,
-  sources,
-}: GoProject): string | null {
-  const serves = (text: string) => callsServe(text) || startsOwnServer(text);
-  for (const folder of findMainPackages(goModule, sources, serves)) {
-    const path = posix.join(folder, MODULE_FILE);
-    if (IGNORE_CONSTRAINT.test(sources.get(path) ?? "")) continue;
-    const file = shownPath(join(root, path));
-    const failure = redactionFailure(goModule.path, sources, folder, file);
-    if (failure !== null) return failure;
-  }
-  return null;
+  return { path, source: "", origin: "inferred", failure };
 }
 
 /** A file of the main package that sets the warm-up request. */

@@ -3,12 +3,11 @@ import { access, constants, readdir } from "node:fs/promises";
 import { join, posix, relative } from "node:path";
 
 import { errorText } from "../../../common/errors.js";
-import type { Print } from "../../common/exit-code.js";
 import { FileError } from "../../files/error.js";
 import { readFileText } from "../../files/text.js";
-import { MODULE_FILE, WARM_UP_FILE } from "../init/go-entry.js";
+import { WARM_UP_FILE } from "../init/go-entry.js";
 import { goModuleName, readGoModule } from "../init/go-function.js";
-import { GO_SOURCE, readGoSources } from "../init/go-main.js";
+import { GO_SOURCE, MODULE_FILE, readGoSources } from "../init/go-main.js";
 import { readSourceText } from "../init/source-text.js";
 import {
   exists,
@@ -22,7 +21,6 @@ import {
   type GoEntry,
   type GoProject,
   noGoFunction,
-  scriptFailure,
   warmUpSource,
 } from "./go-entry.js";
 import type { BuildPlan } from "./plan.js";
@@ -64,16 +62,16 @@ export async function planGo(folder: string): Promise<BuildPlan> {
     root,
     settings: settings.map((file) => relative(folder, file)),
     notes: [
-      ...entry.notes,
       ...ignored.map((file) =>
         warningText(
           `ignoring ${shownPath(file)}: this build reads ${MANIFEST_NAME} in ${shownPath(folder)}, and other settings in the main package`,
         ),
       ),
+      ...(entry.failure === undefined ? [] : [entry.failure.remedy]),
     ],
     async run(job) {
       if (entry.failure !== undefined)
-        throw new BuilderFailure(entry.failure, 1);
+        throw new BuilderFailure(entry.failure.message, 1);
       try {
         await runGoBuilder(job, project, mainPackage, added);
       } catch (thrown) {
@@ -84,22 +82,6 @@ export async function planGo(folder: string): Promise<BuildPlan> {
       }
     },
   };
-}
-
-/**
- * Checks a project that its own ./build builds.
- * @throws BuilderFailure if the module would lose log redaction
- */
-export async function checkGoScript(root: string, print: Print): Promise<void> {
-  // The script reports an invalid project itself.
-  const found = await readGoModule(root).catch((thrown: unknown) => {
-    if (thrown instanceof FileError) return null;
-    throw thrown;
-  });
-  const failure = found && scriptFailure({ root, ...found });
-  if (failure === null) return;
-  print(failure);
-  throw new BuilderFailure(failure, 1);
 }
 
 /** Reports an unreadable file in a directory that seems to have no function, so that it is not skipped. */

@@ -7,10 +7,11 @@ import { join, posix } from "node:path";
 
 import { escaped } from "../../../common/errors.js";
 import { FileError } from "../../files/error.js";
-import { withoutLiterals } from "./go-fields.js";
+import { withoutLiterals } from "./go-source.js";
 import { readSourceText } from "./source-text.js";
 
 export const GO_SDK = "github.com/crossplane/function-sdk-go";
+export const MODULE_FILE = "module.go";
 export const GO_SOURCE = /^[^._].*(?<!_test)\.go$/u;
 
 /** Folders to skip: those that Go ignores, dependency folders and the `wasmfn` adapter. */
@@ -92,20 +93,9 @@ export function findMainPackages(
   );
 }
 
-/** A package's folder, and those that it imports directly or indirectly within the Go module. */
-export function findImportedFolders(
-  modulePath: string,
-  sources: ReadonlyMap<string, string>,
-  start: string,
-): Set<string> {
-  const all = new Set([...sources.keys()].map((path) => posix.dirname(path)));
-  const found = new Set([start]);
-  for (const folder of found)
-    for (const [path, text] of sources)
-      for (const other of posix.dirname(path) === folder ? all : [])
-        if (text.includes(`"${posix.join(modulePath, other)}"`))
-          found.add(other);
-  return found;
+/** Whether a module.go is an entry point. A project may have an unrelated file of that name. */
+export function importsAdapter(text: string): boolean {
+  return text.includes('/wasmfn"');
 }
 
 export function isInMainPackage(text: string): boolean {
@@ -116,14 +106,16 @@ export function startsOwnServer(text: string): boolean {
   return text.includes("RegisterFunctionRunnerServiceServer");
 }
 
-/** The folders of the main packages that declare the function's type, or start their own server. */
+/** The folders of the main packages that start their own server, or declare the function's type. */
 export function findOwnServerPackages(
+  goModule: GoModule,
   sources: ReadonlyMap<string, string>,
 ): string[] {
-  const folders = [...sources]
+  const declaring = [...sources]
     .filter(([, text]) => isInMainPackage(text) && SERVICE.test(text))
     .map(([path]) => posix.dirname(path));
-  return [...new Set(folders)];
+  const starting = findMainPackages(goModule, sources, startsOwnServer);
+  return [...new Set([...declaring, ...starting])];
 }
 
 /**

@@ -151,13 +151,16 @@ type Function struct {
 
 func init() { println("started") }
 
-func main() { fnv1.RegisterFunctionRunnerServiceServer(nil, &Function{region: "eu"}) }
+func main() {
+	println("*/ \u001B \r") /* //go:embed missing */
+	fnv1.RegisterFunctionRunnerServiceServer(nil, &Function{region: "eu"})
+}
 `,
     });
     await run("go mod vendor");
     const refusal = await run(BUILD, 1);
     const [, source] = refusal.split(
-      /save this as \S*cmd\/function\/module\.go:\n\n/u,
+      /Save this as \S*cmd\/function\/module\.go:\n\n/u,
     );
     write({ "cmd/function/module.go": source });
     await run("rm -r out && git init --quiet && git add --force .");

@@ -201,38 +201,6 @@ describe("cli/module/init", () => {
     expect(filesIn(folder)).toEqual(before);
   });
 
-  it("lists the fields that main.go sets and module.go does not", () => {
-    const folder = join(dir, "fields");
-    mkdirSync(folder);
-    writeFileSync(
-      join(folder, "go.mod"),
-      "module github.com/example/function-hello\n",
-    );
-    writeFileSync(
-      join(folder, "fn.go"),
-      "package main\n\ntype Function struct {\n\thooks map[string]struct{}\n\tfnv1.UnimplementedFunctionRunnerServiceServer\n\tlog logging.Logger\n\tttl time.Duration\n}\n",
-    );
-    writeFileSync(
-      join(folder, "main.go"),
-      "package main\n\nfunc main() {\n\tfunction.Serve(&Function{\n\t\tlog: log,\n\t\tttl: time.Minute,\n\t})\n}\n",
-    );
-    const warning =
-      "module.go does not set the field ttl, which main.go:6 sets";
-    const moduleGo = join(folder, "module.go");
-
-    const refusal = init("fields", "--lang", "go").stderr;
-    const [written = ""] = /\/\/go:build[^]*\n\}\n/u.exec(refusal) ?? [];
-    expect(written).toContain("// TODO: set the field ttl");
-    writeFileSync(moduleGo, written);
-
-    expect(init("fields", "--lang", "go").stderr).toContain(warning);
-    writeFileSync(
-      moduleGo,
-      written.replace("{log:", "{ttl: time.Minute, log:"),
-    );
-    expect(init("fields", "--lang", "go").stderr).not.toContain("warning");
-  });
-
   describe("a Go function that calls Serve", () => {
     const SDK = "github.com/crossplane/function-sdk-go";
     const main = `package main\n\nimport "${SDK}"\n\nfunc main() { function.Serve(nil) }\n`;
@@ -305,30 +273,6 @@ describe("cli/module/init", () => {
 
       expect(readFileSync(join(folder, "wasmfn.yaml"), "utf8")).toContain(
         `name: "${want}"`,
-      );
-    });
-
-    it("does not run a main that starts its own gRPC server", () => {
-      const folder = project({
-        "main.go":
-          "package main\n\nfunc main() { fnv1.RegisterFunctionRunnerServiceServer(s, &Function{}) }\n",
-        "fn.go":
-          "package main\n\ntype Function struct {\n\tfnv1.UnimplementedFunctionRunnerServiceServer\n}\n",
-      });
-
-      expect(init(folder).stderr).toContain("the module does not run main");
-    });
-
-    it("finds the function's type in a main package below the root", () => {
-      const folder = project({
-        "cmd/function/main.go":
-          "package main\n\ntype Function struct {\n\tfnv1.UnimplementedFunctionRunnerServiceServer\n}\n\nfunc main() { fnv1.RegisterFunctionRunnerServiceServer(s, &Function{}) }\n",
-      });
-
-      expect(init(folder).code).toBe(0);
-
-      expect(contentOf(join(folder, "cmd/function/module.go")).text).toContain(
-        "wasmfn.Run(&Function{}",
       );
     });
 
