@@ -836,7 +836,7 @@ metadata:
         name: "an unknown tag",
         file: "xr.yaml",
         content: "a: !mine 1\n",
-        want: "xr.yaml, line 1: Unresolved tag: !mine",
+        want: "xr.yaml, line 1: an unsupported tag",
       },
       {
         name: "an infinite number",

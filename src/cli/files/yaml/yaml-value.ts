@@ -126,9 +126,10 @@ function read(state: ReadState, node: ParsedNode | null): Value {
   if (isAlias(node)) {
     const anchored = state.anchors.repeat(node);
     if (anchored === undefined) {
+      // The alias may be an unquoted password, so it is not named.
       throw state.refuse(
         node.range[0],
-        `the alias ${quoted(`*${node.source}`)} has no preceding anchor`,
+        'an alias without a preceding anchor: if the value starts with "*", put it in quotes',
       );
     }
     countRepeated(state, anchored.valueCount, node.range[0]);

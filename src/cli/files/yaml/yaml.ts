@@ -210,7 +210,7 @@ export function* parseTrees(
     },
     maxLexemes: MAX_LEXEMES,
     maxLevels,
-    refuse: (offset, problem) => refuse(offset, escaped(problem, 300)),
+    refuse: (offset, problem) => refuse(offset, withoutValue(problem)),
     tooLong: (offset) =>
       new TooManyTokensError(
         "file-invalid",
@@ -226,6 +226,19 @@ export function* parseTrees(
     const where = at(document.contents?.range[0] ?? 0);
     yield { document, where, lineOf, refuse };
   }
+}
+
+/** The library's messages about a tag or a block scalar's header quote it, and it may be a password. */
+function withoutValue(problem: string): string {
+  if (
+    /^(?:Unresolved tag|Could not resolve tag|The !|Verbatim tags|Not a valid tag)/u.test(
+      problem,
+    )
+  )
+    return 'an unsupported tag: if the value starts with "!", put it in quotes';
+  if (/^(?:Block scalar header|Not a YAML token)/u.test(problem))
+    return 'unexpected text, as after "|" or ">": if the value starts with one of them, put it in quotes';
+  return escaped(problem, 300);
 }
 
 const SCALAR_TAGS = ["bool", "float", "int", "null"].map((name) => ({

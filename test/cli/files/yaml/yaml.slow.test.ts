@@ -218,12 +218,12 @@ describe("cli/files/yaml", () => {
     {
       name: "a custom tag",
       text: "a: !mine 1",
-      want: "line 1: Unresolved tag: !mine",
+      want: "line 1: an unsupported tag",
     },
     {
       name: "a !!binary value",
       text: "a: !!binary aGk=",
-      want: "line 1: Unresolved tag",
+      want: "line 1: an unsupported tag",
     },
     {
       name: "a null key",
@@ -253,17 +253,17 @@ describe("cli/files/yaml", () => {
     {
       name: "an alias without an anchor",
       text: "a: 1\nb: *a",
-      want: 'line 2: the alias "*a" has no preceding anchor',
+      want: "line 2: an alias without a preceding anchor",
     },
     {
       name: "a recursive alias",
       text: "a: &x 1\nb: &x [*x]",
-      want: 'line 2: the alias "*x"',
+      want: "line 2: an alias without",
     },
     {
       name: "an alias to an anchor in another document",
       text: "a: &x 1\n---\nb: *x",
-      want: 'line 3: the alias "*x"',
+      want: "line 3: an alias without",
     },
     {
       name: "a merge of a non-object",
@@ -450,4 +450,24 @@ describe("cli/files/yaml", () => {
       /^f\\u001b\[31m, line/,
     );
   });
+});
+
+it.each([
+  "*hunter2",
+  "!hunter2",
+  "!hunter2 b",
+  "!!hunter2",
+  "!hunter2!",
+  "!hunter2!b",
+  "!<hunter2",
+  "!hunter2 [b]",
+  ">hunter2",
+  "|-hunter2",
+  "| hunter2",
+])("does not quote the unquoted password %s", (password) => {
+  const read = () =>
+    readYaml(`data:\n  password: ${password}\n`, "secret.yaml");
+
+  expect(read).toThrow(/^secret\.yaml, line 2: .*put it in quotes$/u);
+  expect(read).not.toThrow("hunter2");
 });

@@ -625,6 +625,14 @@ describe("cli/module/push --replace", () => {
     ["namespace and name of a Secret", `${ARGS} --pull-secret registry`],
     ["TOKEN", `${ARGS} --env TOKEN=hunter2`],
     ["API_TOKEN looks like a secret", `${ARGS} --env API_TOKEN=hunter2`],
+    [
+      "REDIS_AUTH looks like a secret",
+      `${ARGS} --env REDIS_AUTH=hunter2Zq8vN2kLp0x`,
+    ],
+    [
+      "in both patches",
+      `${ARGS} --env BLOB=https://a.example.org/b?sp=rw&sig=hunter2`,
+    ],
     ["requires.env", `${ARGS} --env=DB=postgres://app:hunter2@db`],
     [
       "A_SECRET, DB_PASS look like secrets",
