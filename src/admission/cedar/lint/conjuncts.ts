@@ -62,9 +62,7 @@ export function forbidText(
   } as PolicyJson);
   if (printed.type === "failure" || printed.text.length > MAX_RULE_CHARS)
     return null;
-  return printed.text
-    .replace("forbid(", "forbid (")
-    .replaceAll(/\s*\n\s*/gu, " ");
+  return printed.text.replace("forbid(", "forbid (").replaceAll(/\n */gu, " ");
 }
 
 function scopeTestOf({ resource }: PolicyJson): Expression | null {
