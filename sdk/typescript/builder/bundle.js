@@ -16,7 +16,7 @@ import { refuseLocalImports } from "./checks/local-files.js";
 import { noteRestoredNames } from "./checks/names.js";
 import { checkOptionalImports } from "./checks/optional-imports.js";
 import { notePackageDifferences } from "./checks/packages.js";
-import { checkServer } from "./checks/server.js";
+import { checkServerVariables } from "./checks/server.js";
 import { noteSilentDifferences } from "./checks/source-notes.js";
 import { warnAboutCompilerOptions } from "./checks/tsconfig.js";
 import { embedDataFiles, usesPaths } from "./data-files/embed.js";
@@ -81,7 +81,7 @@ export async function bundle(entry, outfile, source = sourceFor(entry)) {
   noteRewrittenDeclarations(sections);
   const ownFiles = table.files.filter(isOwnFile);
   noteSilentDifferences(ownFiles, usesPaths(provided));
-  const serverVariables = await checkServer(entry, sections, ownFiles, source);
+  const serverVariables = await checkServerVariables(sections, ownFiles);
   /** @type {import("./origin.js").BuildData} */
   const data = {
     project: { ownFiles, probedImports, serverVariables },

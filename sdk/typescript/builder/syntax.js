@@ -38,45 +38,19 @@ export function nodesIn(node, found = []) {
 
 /**
  * @param {string} entry such as module.mjs
- * @returns {{ files?: Node, options?: Node, run?: Node }} the expressions of those that it exports
+ * @param {string} name
+ * @returns {Node | undefined} the expression that it exports under that name, which is empty for an imported value
  */
-export function readEntryExports(entry) {
+export function readEntryExport(entry, name) {
   const { module, program } = parse(readText(entry), entry);
+  const exported = module.staticExports
+    .flatMap(({ entries }) => entries)
+    .find(({ exportName }) => exportName.name === name);
+  if (exported === undefined) return undefined;
+  /** @type {Node[]} */
   const variables = program.body.flatMap(
     (/** @type {Node} */ node) => (node.declaration ?? node).declarations ?? [],
   );
-  /** @type {(name: string | undefined) => Node} It is empty for an imported value. */
-  const valueOf = (name) =>
-    variables.find(({ id }) => id.name === name)?.init ?? {};
-  const values = new Map(
-    module.staticExports
-      .flatMap(({ entries }) => entries)
-      .map((each) => [each.exportName.name, valueOf(each.localName.name)]),
-  );
-  // A project with a copy of the adapter has `run = component(handler, options)`, and nothing reads its `options`.
-  const run = values.get("run");
-  const options = run?.arguments
-    ? run.arguments[1]
-    : (run ?? values.get("options"));
-  return {
-    run,
-    files: values.get("files"),
-    options: options?.type === "Identifier" ? valueOf(options.name) : options,
-  };
-}
-
-/**
- * @param {Node} property
- * @returns {string} empty for a spread
- */
-export function keyOf({ key }) {
-  return key?.name ?? key?.value ?? "";
-}
-
-/**
- * @param {Node} node
- * @returns {string} `b` for `b` and `a.b`, and otherwise empty
- */
-export function lastName(node) {
-  return (node.property ?? node).name ?? "";
+  const { localName } = exported;
+  return variables.find(({ id }) => id.name === localName.name)?.init ?? {};
 }

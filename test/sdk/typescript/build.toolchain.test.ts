@@ -222,7 +222,6 @@ describe("TypeScript build: diagnostics", () => {
         "src/function.ts:3: NODE_ENV",
         "src/function.ts:3: process.argv",
         "src/function.ts:4: a module applies redirect only as an option of fetch",
-        "src/main.ts:2: only the gRPC server calls configure",
       ].map((text) => expect.stringContaining(text)),
     );
     expect(

@@ -89,6 +89,11 @@ describe("sdk/typescript/conversion: a function on the official SDK", () => {
   beforeAll(async () => {
     project = join(dir, "function");
     await cp(FIXTURE, project, { recursive: true });
+    // The fixture's server is not plain.
+    await writeFile(
+      join(project, "module.mjs"),
+      'import { Function } from "./src/function.ts";\nexport default new Function();\n',
+    );
     before = await contents(project);
     expect(await init(project)).toMatchObject({ code: 0 });
     await linkInstalled(project);
@@ -143,14 +148,7 @@ describe("sdk/typescript/conversion: a function on the official SDK", () => {
 
     expect(after).toMatchObject(before);
     expect(new Set(added.map((file) => file.split("/")[0]))).toEqual(
-      new Set([
-        ".gitattributes",
-        "build",
-        "module.mjs",
-        "out",
-        "wasmfn",
-        "wasmfn.yaml",
-      ]),
+      new Set([".gitattributes", "build", "out", "wasmfn", "wasmfn.yaml"]),
     );
     expect(after["wasmfn.yaml"]).toBe(
       'abi: 2\nname: "function-app"\nversion: 0.1.0\n',
@@ -358,7 +356,6 @@ describe("sdk/typescript/conversion: a function on the official SDK", () => {
         /^note: .*Resource \(was _Resource\)/u,
         /^note: src\/denials\.ts:\d+: Intl is undefined/u,
         /^note: src\/denials\.ts:\d+: a pod gets this variable/u,
-        /^note: src\/main\.ts:\d+: only the gRPC server calls readTier/u,
         /^warning: src\/probes\.ts:25: the gRPC server reads TIER/u,
         /^warning: src\/probes\.ts:19: .*READ_AT_TOP_LEVEL/u,
       ].map((line) => expect.stringMatching(line)),
@@ -728,6 +725,7 @@ export const compose: ComposeFunction = () => {};`,
         "export const compose: ComposeFunction = (_, response) => response;",
         `console.log(${call});`,
       ].join("\n"),
+      "module.mjs": 'export { compose as default } from "./function.ts";',
     });
 
     const { code, stderr } = await convertAndBuild(project);
@@ -821,14 +819,22 @@ describe("sdk/typescript/conversion: finding the function", () => {
     expect(await init(project)).toMatchObject({ code: 0 });
   });
 
-  it("keeps a module.mjs that the author wrote", async () => {
-    const project = await writeProject({ "module.mjs": "// mine" });
+  it("keeps a module.mjs that the author wrote, whatever the server does", async () => {
+    const project = await writeProject({
+      "module.mjs": "// mine",
+      "main.ts": "serve(wrap(fn));",
+    });
 
     expect(await init(project)).toMatchObject({ code: 0 });
     expect(await contents(project)).toMatchObject({ "module.mjs": "// mine" });
   });
 
   it.each([
+    {
+      name: "the server is not plain",
+      files: { "a.ts": handler("export class A"), "b.ts": "serve(new A(1));" },
+      error: "does more than serve the function:\n  b.ts:1: serve(new A(1));\n",
+    },
     { name: "the project has no function", files: {}, error: "found none" },
     {
       name: "the project has two functions",

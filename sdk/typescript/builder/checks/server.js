@@ -1,4 +1,4 @@
-/** Finds what only the function's gRPC server does. The module does not run the file that starts it. */
+/** Finds the variables that only the function's gRPC server reads. The module does not run the file that starts it. */
 import { sectionsOf } from "../data-files/locations.js";
 import {
   codeOfFiles,
@@ -6,11 +6,8 @@ import {
   isOwnFile,
   lineAt,
   readCode,
-  readText,
 } from "../project.js";
 import { buildInMemory } from "../resolve.js";
-import { nodesIn, parse } from "../syntax.js";
-import { refuseLosses } from "./server-losses.js";
 
 const SOURCE = /(?<!\.(?:test|spec|d))\.[cm]?[jt]s$/;
 const FOR_DEVELOPMENT =
@@ -39,23 +36,16 @@ const SERVER_SETTING =
   /^(?:ADDRESS|PORT|INSECURE|DEBUG|TLS_(?:SERVER_)?CERTS_DIR|MAX_(?:RECV|SEND)_MESSAGE_SIZE|NODE_(?:ENV|OPTIONS)|LOG_(?:LEVEL|FORMAT)|(?:METRICS|HEALTH)_(?:ADDRESS|PORT)|(?:GRPC|OTEL)_\w+)$/;
 
 /**
- * Prints a warning for each variable that only the server reads, and a note for its setup code.
+ * Prints a warning for each variable that only the server reads.
  *
- * @param {string} entry of the module
- * @param {import("../data-files/locations.js").Section[]} sections of its bundle
+ * @param {import("../data-files/locations.js").Section[]} sections of the module's bundle
  * @param {string[]} bundled its files
- * @param {string} source takes the place of a missing `entry`
  * @returns {Promise<[name: string, location: string][]>} the variables that only the server may read
- * @throws {Error} if the module would lack the server's settings or log redaction
  */
-export async function checkServer(entry, sections, bundled, source) {
-  const mains = findMains(bundled);
-  for (const main of mains) noteSetup(main, entry);
-
-  const server = await bundleServer(mains);
+export async function checkServerVariables(sections, bundled) {
+  const server = await bundleServer(findMains(bundled));
   // The bundles have no unused code, such as a helper in the function's file that only the server calls.
   const moduleCode = codeOfFiles(sections, isOwnFile);
-  refuseLosses(server, { files: bundled, code: moduleCode }, entry, source);
   const inModule = new Map(namesIn(moduleCode, POSSIBLE_READS));
   const inServer = new Map(namesIn(server.code, POSSIBLE_READS));
   /** @param {[name: string, location: string]} read */
@@ -141,44 +131,4 @@ function* namesIn(code, patterns) {
     for (const { 1: names = "", index } of code.matchAll(pattern))
       for (const [, name = ""] of names.matchAll(/(?:^|,)\s*(\w+)/g))
         yield [name, index];
-}
-
-/**
- * Notes the calls of the project's code that the module's entry does not repeat, such as loading settings.
- *
- * @param {string} main
- * @param {string} entry
- * @returns {void}
- */
-function noteSetup(main, entry) {
-  const code = readText(main);
-  const { staticImports } = parse(code, main).module;
-  const names = staticImports
-    .filter(({ moduleRequest }) => moduleRequest.value.startsWith("."))
-    .flatMap(({ entries }) => entries.map(({ localName }) => localName.value));
-  for (const [, instance = "", type = ""] of code.matchAll(
-    /(\w+) = new (\w+)/g,
-  ))
-    if (names.includes(type)) names.push(instance);
-  const repeated = new Set(callsIn(entry).map(({ path }) => path.at(-1)));
-  for (const { path, start } of callsIn(main))
-    if (names.includes(path[0] ?? "") && !repeated.has(path.at(-1)))
-      console.warn(
-        `note: ${main}:${lineAt(code, start)}: only the gRPC server calls ${path.join(".")}(…). If the function depends on this call, make it in ${entry} or inside the function.`,
-      );
-}
-
-/**
- * @param {string} file
- * @returns {{ path: string[], start: number }[]} without logging, and constructors without arguments
- */
-function callsIn(file) {
-  const code = readText(file);
-  return nodesIn(parse(code, file).program)
-    .filter((node) => node.type === "CallExpression" || node.arguments?.length)
-    .map(({ callee: { start, end } }) => ({
-      path: code.slice(start, end).split(/\s*[?!]?\./),
-      start,
-    }))
-    .filter(({ path }) => !/^log(?:ger)?\./.test(path.join(".")));
 }

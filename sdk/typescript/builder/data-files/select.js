@@ -3,7 +3,7 @@ import { existsSync, realpathSync } from "node:fs";
 import path from "node:path";
 
 import { filesIn, isOwnFile, packageOf, shortPath } from "../project.js";
-import { readEntryExports } from "../syntax.js";
+import { readEntryExport } from "../syntax.js";
 import { findReferences } from "./references.js";
 
 /** @import { Reference } from "./references.js" */
@@ -107,7 +107,7 @@ function contains(folder, file) {
  * @returns {string[] | undefined} its `files` export
  */
 function listedPaths(entry) {
-  const { files } = readEntryExports(entry);
+  const files = readEntryExport(entry, "files");
   if (files === undefined) return undefined;
   /** @type {unknown[] | undefined} */
   const paths = files.elements?.map((/** @type {any} */ each) => each?.value);

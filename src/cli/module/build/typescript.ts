@@ -1,16 +1,18 @@
 import { rename } from "node:fs/promises";
 import { join } from "node:path";
 
+import { IncompleteEntryError } from "../init/conversion.js";
 import { WARM_UP_FILE } from "../init/go-entry.js";
 import {
   ENTRY,
   entryFor,
   findFunction,
   moduleName,
+  requirePlainServer,
 } from "../init/typescript-function.js";
 import { exists } from "../shared/project-files.js";
 import type { BuildJob, BuildPlan } from "./plan.js";
-import { runBuilder } from "./run-builder.js";
+import { BuilderFailure, runBuilder } from "./run-builder.js";
 
 /** @throws FileError */
 export async function planTypeScript(folder: string): Promise<BuildPlan> {
@@ -21,6 +23,8 @@ export async function planTypeScript(folder: string): Promise<BuildPlan> {
   if (await exists(join(folder, WARM_UP_FILE))) settings.push(WARM_UP_FILE);
 
   async function run({ cache, env, output, workDir }: BuildJob): Promise<void> {
+    if (found !== null)
+      await requirePlainServer(folder, found).catch(failLikeBuilder);
     const node = async (...args: string[]): Promise<void> => {
       await runBuilder([process.execPath, ...args], { cwd: folder, env });
     };
@@ -43,4 +47,11 @@ export async function planTypeScript(folder: string): Promise<BuildPlan> {
     notes: [],
     run,
   };
+}
+
+/** Prints the remedy without a prefix, so that the file in it can be saved as it is. */
+function failLikeBuilder(thrown: unknown): never {
+  if (!(thrown instanceof IncompleteEntryError)) throw thrown;
+  process.stderr.write(thrown.remedy);
+  throw new BuilderFailure(thrown.message, 1);
 }

@@ -58,21 +58,17 @@ describe("module build: TypeScript", () => {
   it("fails if it would drop the server's setup, and builds with the printed file", async () => {
     const { run, write } = await minimal({
       "src/function.ts": `import { to } from "@crossplane-org/function-sdk-typescript";\nexport class Fn {
-        RunFunction(request, logger) { logger.info({ token: "hunter2" }, "logged in"); return to(request); }\n}`,
+        RunFunction(request, logger) { logger.info("logged in"); return to(request); }\n}`,
       "src/main.ts": `import { Fn } from "./function.ts";
-        serve(new Fn({ backups: true }), { logger: pino({ redact: ["token"] }) });`,
+        serve(new Fn({ backups: true }), { logger: pino({ redact: ["token"] }) }); /* \u2028 \0 */ \\`,
     });
 
     const [errors, printed] = (await run(BUILD, 1)).split("module.mjs:\n");
     write({ "module.mjs": printed });
     await run(BUILD);
 
-    expect(errors).toMatch(
-      /main\.ts:2: .* settings.*\n.*main\.ts:2: .*"redact"/u,
-    );
-    const output = await run(RUN);
-    expect(output).toContain("logged in");
-    expect(output).not.toContain("hunter2");
+    expect(errors).toContain("\n  src/main.ts:2: serve(new Fn({ backups");
+    expect(await run(RUN)).toContain("logged in");
   });
 
   it("fails a call after a caught denial in the function's own code", async () => {

@@ -1,0 +1,139 @@
+import { describe, expect, it } from "vitest";
+
+import {
+  findFunction,
+  requirePlainServer,
+} from "../../../../src/cli/module/init/typescript-function.js";
+import {
+  linesBeyondServing,
+  SDK,
+} from "../../../../src/cli/module/init/typescript-server.js";
+import { project } from "../../../support/harness/workspace.js";
+
+const IMPORTS = `import { serve, startServer, newGrpcServer, FunctionRunner, type ServerOptions } from "${SDK}"; import { pino } from "pino"; import { Command } from "commander"; import { Fn, configure, logger } from "./fn.js";`;
+
+/** Returns the listed lines of code that follows the imports. */
+function listed(code: string): string[] {
+  return linesBeyondServing(`${IMPORTS}\n${code}`, {
+    exported: "Fn",
+    isClass: true,
+    isSource: (specifier) => specifier === "./fn.js",
+  }).map(({ text }) => text);
+}
+
+describe("cli/module/init/typescript-server: statements", () => {
+  it.each([
+    "serve(new Fn());",
+    'const level = "info"; serve(new Fn(), { logger: pino({ level }) });',
+    'serve(new Fn(), { name: "fn", logger: pino({ level: process.env.LOG_LEVEL ?? "info" }) })',
+    'import type { A } from "./other.js"\nconst fn: A = new Fn()\nserve(fn)',
+    'import { Fn as Mine } from "./fn.js"; /* setup(); */ serve(new Mine());',
+    "async function main(): Promise<void> { serve(new Fn()); }\nmain().catch((e) => console.error(`failed: ${e.message}`));",
+    `const flags = new Command("fn")
+       .option("--listen <address>", "Where to listen", ":9443");
+     function read(given: Record<string, unknown>): ServerOptions {
+       return { address: typeof given.listen === "string" ? given.listen : "", debug: Boolean(given.debug) };
+     }
+     flags.parse(process.argv);
+     const options = read(flags.opts());
+     const log = pino({
+       level: options?.debug ? "debug" : "info",
+       formatters: { level: (name: string) => ({ severity: name.toUpperCase() }) },
+     });
+     try {
+       const grpc = newGrpcServer(new FunctionRunner(new Fn(), log), log);
+       startServer(grpc, options, log);
+       process.on("SIGTERM", () => {
+         grpc.tryShutdown((error: Error | undefined) => { if (error) log.error({ error }); else process.exit(0); });
+       });
+     } catch (error) { process.exit(-1); }`,
+  ])("accepts %s", (code) => {
+    expect(listed(code)).toEqual([]);
+  });
+
+  it.each([
+    ["a constructor argument", "serve(new Fn({ backups: true }));"],
+    ["an assigned field", "fn.backups = true;"],
+    ["a setter", "fn.withBackups();"],
+    ["a wrapper", "serve(labelled(fn));"],
+    ["a replaced method", "fn.RunFunction = labelled(fn.RunFunction);"],
+    ["a factory", "serve(Fn.create());"],
+    ["a subclass", "class Own extends Fn {}"],
+    ["another export of the function's file", "configure();"],
+    ["an import for its side effects", 'import "./backup.js";'],
+    ["an import of project code", 'import { type A } from "./backup.js";'],
+    ["an import of another package", 'import { config } from "dotenv";'],
+    ["a dynamic import", 'await import("./backup.js");'],
+    ["an assigned variable", 'process.env.REGION = "eu";'],
+    ["an incremented variable", "process.env.COUNT++;"],
+    ["redaction", 'const other = pino({ redact: ["token"] });'],
+    ["a log formatter", "pino({ formatters: { log: (line) => ({}) } });"],
+    ["logger options from a constant", "serve(fn, { logger: pino(data) });"],
+    ["a logger from the function's file", "serve(fn, { logger });"],
+    ["a call in a log line", "log.info({ loaded: configure() });"],
+    ["a call in a template", "log.info(`${configure()}`);"],
+    ["a default value", "function main(a = configure()) {}"],
+    ["a rebound name", "function pino() {}"],
+    ["a parameter that hides a name", "function main(fn) { serve(fn); }"],
+    ["a reassigned name", "fn = data;"],
+    ["invalid syntax", "const = ;"],
+    ["an unclosed block", "function main() {"],
+    ["an unmatched brace", "}"],
+  ])("lists %s", (_, line) => {
+    const before = "let fn = new Fn(); const log = pino(); const data = {};";
+
+    expect(listed(`${before}\n${line}`)).toEqual([line]);
+  });
+
+  it("lists every line of a nested statement, and not the uses of its constant", () => {
+    const lines = ["const log = pino({", 'redact: ["token"],', "})"];
+
+    expect(
+      listed(
+        `function main() {\n${lines.join("\n")}\nlog.info("up")\nserve(new Fn(), { logger: log })\n}`,
+      ),
+    ).toEqual(lines);
+  });
+});
+
+describe("cli/module/init/typescript-server: files", () => {
+  const plain = `${IMPORTS}\nserve(new Fn());`;
+
+  async function check(files: Record<string, string>): Promise<void> {
+    const { dir } = project({
+      "src/fn.ts": "export class Fn {\n  RunFunction() {}\n}",
+      ...files,
+    });
+    await requirePlainServer(dir, await findFunction(dir));
+  }
+
+  it.each([
+    { name: "no server", files: {} },
+    { name: "a plain server", files: { "src/main.ts": plain } },
+    { name: "a server in a test", files: { "src/a.test.ts": "serve(fake);" } },
+  ])("accepts a project with $name", async ({ files }) => {
+    await expect(check(files)).resolves.toBeUndefined();
+  });
+
+  it.each([
+    {
+      name: "a server in bin/ that imports another file of the same name",
+      files: { "bin/main.ts": plain },
+      want: "\n  bin/main.ts:2: serve(new Fn());\n",
+    },
+    {
+      name: "a file that imports a plain server",
+      files: { "src/main.ts": plain, "start.ts": 'import "./src/main.js";' },
+      want: '\n// start.ts:1: import "./src/main.js";\n',
+    },
+    {
+      name: "a line with a control character",
+      files: { "main.ts": 'serve("\u001b");' },
+      want: '\n// main.ts:1: serve("\\u{1b}");\n',
+    },
+  ])("stops for $name", async ({ files, want }) => {
+    await expect(check(files)).rejects.toMatchObject({
+      remedy: expect.stringContaining(want),
+    });
+  });
+});
