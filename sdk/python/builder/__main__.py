@@ -5,7 +5,7 @@ import shutil
 import sys
 from pathlib import Path
 
-from . import component, extensions, sources
+from . import component, extensions, plain_server, sources
 from .errors import BuildError
 
 
@@ -19,17 +19,22 @@ def main() -> int:
     module.add_argument("output", type=Path, help="the .wasm file to write")
     export = commands.add_parser("extensions", help="export the native extensions")
     export.add_argument("output", type=Path, help="the folder to copy them to")
+    server = commands.add_parser("server", help="print why a server is not plain")
+    server.add_argument("entry", help="the source code of the inferred module.py")
     arguments = parser.parse_args()
 
-    output = arguments.output.absolute()
     try:
         if arguments.command == "module":
+            output = arguments.output.absolute()
             layout = sources.Layout(arguments.entry, arguments.package)
             component.build(arguments.venv.absolute(), output, layout)
             print(f"built {output} ({output.stat().st_size} bytes)")
+        elif arguments.command == "server":
+            print(plain_server.report(arguments.entry) or "", end="")
         else:
             for folder in extensions.provide().values():
-                shutil.copytree(folder, output / folder.name, dirs_exist_ok=True)
+                copy = arguments.output / folder.name
+                shutil.copytree(folder, copy, dirs_exist_ok=True)
     except BuildError as error:
         print(error, file=sys.stderr)
         return error.exit_code

@@ -17,9 +17,8 @@ from . import (
     lazy_extensions,
     local_files,
     native_library,
+    plain_server,
     server_code,
-    server_losses,
-    server_setup,
     server_variables,
     sources,
 )
@@ -34,14 +33,14 @@ _IGNORED_WARM_UP = (
 
 def build(venv: Path, output: Path, layout: sources.Layout) -> None:
     """Builds the project in the working directory."""
+    # An embedded function has no server, and a saved module.py is the author's own.
+    is_checked = layout.package is None and layout.entry != Path("module.py")
+    if is_checked and (error := plain_server.report(read_text(layout.entry))):
+        raise BuildError(error)
     folders = extensions.provide()
     installed = environment.prepare(venv)
-    server = server_code.find(installed.local_modules())
-    # An embedded function has no server.
-    if layout.package is None:
-        server_losses.refuse(server, layout.entry)
     base = interpreter.provide(folders, installed)
-    variables = server_variables.find(server)
+    variables = server_variables.find(server_code.find(installed.local_modules()))
     with tempfile.TemporaryDirectory(prefix="wasmfn-") as temporary:
         work = Path(temporary)
         interpreter.stage_extensions(folders, work)
@@ -49,12 +48,10 @@ def build(venv: Path, output: Path, layout: sources.Layout) -> None:
         report = _import_project(base, installed, layout, work, settings)
         memory = (work / "memory").read_bytes()
     report["warnings"] += server_variables.warnings(variables, report["variables"])
-    report["warnings"] += server_setup.warnings(server)
     if Path("warmup.json").exists():
         report["notes"].append(_IGNORED_WARM_UP)
     _print_report(installed, report)
-    denials = [*report["denials"], *server_setup.denials(server)]
-    fallbacks.enforce(denials, fallbacks.read())
+    fallbacks.enforce(report["denials"], fallbacks.read())
     module = binary.with_memory(base.wasm.read_bytes(), memory)
     _write(module + _adapter_version(), output)
 

@@ -4,7 +4,6 @@ import ast
 import re
 from collections.abc import Collection, Iterator
 
-from . import server_setup
 from .server_code import ServerCode, parse, words
 
 # The runtime serves and logs for a module, so these settings have nothing to change.
@@ -19,7 +18,7 @@ _HELPER = re.compile(r"(?:^|[._])env(?:_\w+|\.(?:bool|float|int|list|str))?$")
 
 def find(code: ServerCode) -> dict[str, str]:
     """Returns each such variable with its location, unless the function reads it."""
-    arguments = server_setup.constructor_words(code)
+    arguments = _constructor_words(code)
     reads: dict[str, str] = {}
     startup = code.startup()
     for (file, _), statement in sorted(startup.items()):
@@ -46,6 +45,18 @@ def warnings(variables: dict[str, str], reported: Collection[str]) -> Iterator[s
                 "does not run that code. Read it in RunFunction; until then, a step "
                 "that sets it fails."
             )
+
+
+def _constructor_words(code: ServerCode) -> set[str]:
+    """Returns the words in the arguments of the runner's constructor, in upper case."""
+    classes = {getattr(each, "name", "") for each in code.runners.values()}
+    return {
+        word
+        for statement in code.main.values()
+        for node in ast.walk(statement)
+        if isinstance(node, ast.Call) and words(node.func) & classes
+        for word in re.findall(r"\w+", ast.unparse(node).upper())
+    }
 
 
 def _variables(statement: ast.stmt, source: str) -> Iterator[tuple[int, str]]:

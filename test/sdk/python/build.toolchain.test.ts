@@ -78,14 +78,6 @@ describe("sdk/python/build", { timeout: TIMEOUT_MS }, () => {
       );
     });
 
-    it("marks the generated module.py as inferred", async () => {
-      const dir = await converted({ "requirements.txt": "", "fn.py": RUNNER });
-
-      expect(await readFile(join(dir, "module.py"), "utf8")).toMatch(
-        /^# Inferred by function-wasm\. Delete this line /u,
-      );
-    });
-
     it("calls operate in an Upbound embedded function that has no compose", async () => {
       const dir = await converted({
         "requirements.txt": "",

@@ -92,6 +92,11 @@ const FILES = {
     "def unused():",
     '    return os.getenv("UNUSED")',
   ],
+  // The server passes a flag to the constructor, so the project needs this file.
+  "fn/module.py": [
+    "from function.fn import FunctionRunner",
+    "runner = FunctionRunner()",
+  ],
   "fn/function/main.py": [
     "import click",
     "from crossplane.function import cli as sdkcli",
@@ -137,8 +142,6 @@ describe.skipIf(missingPythonTools())("sdk/python/environment", () => {
     }
     await symlink("../.env", join(project, "function/linked.txt"));
     await shell(`${CLI} module init . --lang python`, project);
-    // The server passes a flag to the constructor, so accept the generated file.
-    await shell("sed -i '/^# Inferred by/d' module.py", project);
     await skipBytecodePass(project, ".venv-module");
     const built = await shell("./build", project, { TEAM: "hunter2" });
     expect(built.code, built.output).toBe(0);
@@ -178,7 +181,6 @@ describe.skipIf(missingPythonTools())("sdk/python/environment", () => {
         "function/__init__.py:3: top-level code draws a random value ",
         "function/config.py:3: the gRPC server reads OWNER ",
         "function/main.py:7: the gRPC server reads WORKSPACE ",
-        "function/main.py:9: the gRPC server prepares the function ",
       ].map((text) => expect.stringContaining(`warning: ${text}`)),
     );
   });

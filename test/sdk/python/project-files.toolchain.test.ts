@@ -12,7 +12,7 @@ const open = (files) =>
   });
 /** A command that prints the value of an expression as JSON. */
 const evaluate = (expression) =>
-  `python3 -B -c 'import json; from pathlib import Path; from wasmfn.builder import server_code, server_setup, server_variables, sources; print(json.dumps(${expression}, default=str))'`;
+  `python3 -B -c 'import json; from pathlib import Path; from wasmfn.builder import server_code, server_variables, sources; print(json.dumps(${expression}, default=str))'`;
 const empty = (names) => Object.fromEntries(names.map((name) => [name, ""]));
 
 describe.skipIf(missingTool("python3"))("Python build: project files", () => {
@@ -128,17 +128,18 @@ describe.skipIf(missingTool("python3"))("Python build: project files", () => {
   });
 
   describe("the server's main", () => {
-    async function analyze(statement, expression, files = {}) {
+    async function analyze(statement) {
       const { run } = open({
         "function/config.py":
           'class Settings(BaseSettings):\n    zone: str\ndef region():\n    return os.getenv("REGION")',
         "function/fn.py":
           "from function import config\nclass Runner:\n    settings: config.Settings\n    def RunFunction(self):\n        config.region()",
         "function/main.py": `from function import config, fn\nNAME = "TIER"\ndef main():\n    runner = fn.Runner()\n    ${statement}\n    serve(runner)`,
-        ...files,
       });
       return JSON.parse(
-        await run(evaluate(`list(${expression}(server_code.find([])))`)),
+        await run(
+          evaluate("list(server_variables.find(server_code.find([])))"),
+        ),
       );
     }
 
@@ -154,92 +155,7 @@ describe.skipIf(missingTool("python3"))("Python build: project files", () => {
       ['os.getenv("PORT")', []],
       ["config.region()", []],
     ])("with `%s`, is the only reader of %j", async (statement, want) => {
-      expect(await analyze(statement, "server_variables.find")).toEqual(want);
-    });
-
-    it.each([
-      ["threading.Thread(target=runner.refresh).start()", ["threads"]],
-      ["task = loop.create_task(config.refresh())", ["threads"]],
-      ["threading.Thread(target=httpd.run).start()", []],
-      ["threading.Thread(target=config.serve_metrics).start()", []],
-    ])("with `%s`, needs the fallbacks %j", async (statement, want) => {
-      const denials = await analyze(statement, "server_setup.denials");
-
-      expect(denials.map(([feature]) => feature)).toEqual(want);
-    });
-
-    describe("logging setup", () => {
-      const warnings = (statement, module = "") =>
-        analyze("", "server_setup.warnings", {
-          "function/logs.py": [
-            "log = structlog.get_logger()",
-            "def mask(record): ...",
-            "def setup(level=None): install_filter()",
-            "def install_filter(): handler.addFilter(mask)",
-            "def set_log_level(): logging.basicConfig(level=10)",
-          ].join("\n"),
-          "function/main.py": [
-            "from function import fn, logs",
-            "def main():",
-            `    ${statement}`,
-            "    serve(fn.Runner())",
-            "class Mask(logging.Formatter): ...",
-            "def redact(logger, method, event): ...",
-            "def setup_logging(): handler.setFormatter(Mask())",
-            "main()",
-          ].join("\n"),
-          "module.py": module,
-        });
-
-      it.each([
-        "structlog.configure(processors=[logs.mask, *others])",
-        "structlog.configure(processors=[redact])",
-        'structlog.get_config()["processors"].insert(0, redact)',
-        "handler.addFilter(lambda record: False)",
-        "handler.setFormatter(Mask())",
-        "logging.root.handlers = [library.RedactingHandler()]",
-        "logging.root.handlers.append(library.RedactingHandler())",
-        "logging.basicConfig(handlers=[library.RedactingHandler()])",
-        "logging.basicConfig(level=logging.INFO)",
-        "logging.getLogger().setLevel(logging.INFO if verbose else logging.WARNING)",
-        "logs.set_log_level()",
-        "logging.config.dictConfig(CONFIG)",
-        "logs.setup()",
-        "log = logs.setup(logging.INFO)",
-        "setup_logging()",
-      ])("warns about `%s` until module.py repeats it", async (statement) => {
-        expect(await warnings(statement)).toEqual([
-          expect.stringMatching(
-            /^function\/main\.py:3: .* logging .* module\.py/u,
-          ),
-        ]);
-        expect(await warnings(statement, statement)).toEqual([]);
-      });
-
-      it.each([
-        [
-          "structlog.configure(processors=[logs.mask])",
-          "structlog.configure(processors=[])",
-        ],
-        [
-          "logging.basicConfig(handlers=[library.Mask()])",
-          "logging.basicConfig(level=10)",
-        ],
-        ["root.setLevel(logging.INFO)", "httpx_log.setLevel(logging.WARNING)"],
-      ])(
-        "warns about `%s` if module.py has only `%s`",
-        async (main, module) => {
-          expect(await warnings(main, module)).toHaveLength(1);
-        },
-      );
-
-      it.each([
-        "logging.configure(level=logging.Level.INFO)",
-        'logging.getLogger("httpx").setLevel(logging.ERROR)',
-        'logs.log.info("starting", name=fn.NAME)',
-      ])("does not warn about `%s`", async (statement) => {
-        expect(await warnings(statement)).toEqual([]);
-      });
+      expect(await analyze(statement)).toEqual(want);
     });
   });
 });

@@ -4,22 +4,16 @@ import { fileURLToPath } from "node:url";
 
 import { packageRoot } from "../../../util/package-root.js";
 import { FileError } from "../../files/error.js";
-import { readPythonFunction } from "../init/python-function.js";
+import {
+  NEEDS_PYTHON,
+  readPythonFunction,
+  START_BUILDER,
+} from "../init/python-function.js";
 import { shownPath } from "../shared/project-files.js";
 import { type BuildJob, type BuildPlan, withEntrySource } from "./plan.js";
 import { runBuilder } from "./run-builder.js";
 
 const ENTRY = "module.py";
-const NEEDS_PYTHON =
-  "this needs Python 3.11 or newer with venv: install python3 and python3-venv";
-/** Unlike `-m`, this keeps the project off the import path, where its files could shadow the builder's. */
-const START_BUILDER = `import sys
-sys.path = [sys.argv.pop(1), *filter(None, sys.path)]
-import importlib.util
-if sys.version_info < (3, 11) or not importlib.util.find_spec("ensurepip"):
-    print("${NEEDS_PYTHON}", file=sys.stderr)
-    sys.exit(69)
-import wasmfn.builder.__main__`;
 
 /** @throws FileError */
 export async function planPython(folder: string): Promise<BuildPlan> {

@@ -1,12 +1,18 @@
+import { execFile } from "node:child_process";
 import { readdir } from "node:fs/promises";
 import { basename, join } from "node:path";
+import { fileURLToPath } from "node:url";
+import { promisify } from "node:util";
 
+import { errnoOf } from "../../../common/errors.js";
+import { packageRoot } from "../../../util/package-root.js";
 import { FileError } from "../../files/error.js";
 import { readFileText } from "../../files/text.js";
 import { exists } from "../shared/project-files.js";
 import {
   type Additions,
   type Conversion,
+  IncompleteEntryError,
   NoFunctionError,
 } from "./conversion.js";
 import { readSourceText } from "./source-text.js";
@@ -21,9 +27,17 @@ const IDENTIFIER = /^[A-Za-z_]\w*$/u;
 const SOURCE = /^(?!test_)[A-Za-z_]\w*(?<!_test|_pb2|_pb2_grpc)\.py$/u;
 /** Deep enough for `src/<package>/<subpackage>/fn.py`. */
 const MAX_DEPTH = 3;
-/** The builder checks a module.py that has this line as it checks an inferred entry point. */
-const INFERRED =
-  "# Inferred by function-wasm. Delete this line once the file repeats the server's setup.\n";
+
+export const NEEDS_PYTHON =
+  "this needs Python 3.11 or newer with venv: install python3 and python3-venv";
+/** Unlike `-m`, this keeps the project off the import path, where its files could shadow the builder's. */
+export const START_BUILDER = `import sys
+sys.path = [sys.argv.pop(1), *filter(None, sys.path)]
+import importlib.util
+if sys.version_info < (3, 11) or not importlib.util.find_spec("ensurepip"):
+    print("${NEEDS_PYTHON}", file=sys.stderr)
+    sys.exit(69)
+import wasmfn.builder.__main__`;
 
 /** The runner that Upbound's base image would provide. The build imports the folder as `function`. */
 const embeddedModule = (entry: string): string =>
@@ -95,6 +109,7 @@ export async function readPythonFunction(
 
 async function additions(folder: string): Promise<Additions> {
   const { name, isEmbedded, entry, notes } = await readPythonFunction(folder);
+  if (entry !== null && !isEmbedded) await requirePlainServer(folder, entry);
   const files: NewFile[] = [];
   const flags = `--venv .venv-module ${isEmbedded ? "--package function " : ""}`;
   const adapt = ({ path, text }: NewFile): string => {
@@ -106,8 +121,7 @@ async function additions(folder: string): Promise<Additions> {
         // The project may have a .venv of its own.
         return text.replace("--venv .venv ", flags);
       case "module.py":
-        // An embedded function has no server.
-        return (isEmbedded ? "" : INFERRED) + (entry ?? text);
+        return entry ?? text;
       default:
         return text;
     }
@@ -123,6 +137,34 @@ async function additions(folder: string): Promise<Additions> {
     }
   }
   return { name, files, notes };
+}
+
+/**
+ * Runs the builder's check of the gRPC server, because the build trusts a module.py once it exists.
+ * @throws IncompleteEntryError; FileError if the check cannot run
+ */
+async function requirePlainServer(
+  folder: string,
+  entry: string,
+): Promise<void> {
+  const adapter = fileURLToPath(new URL("dist/init/python", packageRoot));
+  const args = ["-B", "-Xutf8", "-c", START_BUILDER, adapter, "server", entry];
+  const { stdout: report } = await promisify(execFile)("python3", args, {
+    cwd: folder,
+    maxBuffer: Infinity,
+  }).catch((thrown: unknown) => {
+    const { stderr = "" } = thrown as { stderr?: string };
+    const reason = errnoOf(thrown) === "ENOENT" ? NEEDS_PYTHON : stderr.trim();
+    throw new FileError(
+      "file-invalid",
+      `cannot check the gRPC server, which a project without module.py requires: ${reason}`,
+    );
+  });
+  if (report !== "")
+    throw new IncompleteEntryError(
+      "the gRPC server does more than serve the function: save the printed module.py, and repeat this command",
+      `${report}\n`,
+    );
 }
 
 /** @throws FileError file-invalid if a project file has a name that the module needs */
