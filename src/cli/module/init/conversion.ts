@@ -8,7 +8,7 @@ export class NoFunctionError extends FileError {
   }
 }
 
-/** The inferred entry point would lack some of the server's setup. */
+/** The function's server is not plain, so its author must save the entry point. */
 export class IncompleteEntryError extends FileError {
   /** The remedy, with the file to complete. An error message is printed on one line, so it cannot have a file. */
   readonly remedy: string;
