@@ -10,12 +10,15 @@ import type {
 import type { Explainer } from "./explain/explainer.js";
 import type { RequestTrace } from "./explain/explanation.js";
 import type { ScannedRequest } from "./request/request.js";
+import type { ResponseCache } from "./response-cache/response-cache.js";
 import type { RunModuleOptions } from "./run-module.js";
 import type { ShareTicket } from "./share-ticket.js";
 import type { StepCall } from "./step-call.js";
 import type { TenantCall, TenantThrottle } from "./tenants/throttle.js";
 
 export interface RunFunctionOptions extends RunModuleOptions {
+  /** By default every call runs its module. */
+  readonly responseCache?: ResponseCache | null;
   /** Default: no throttling, as in CLI commands, where no call belongs to a tenant. */
   readonly throttle?: TenantThrottle;
   /** By default no request is explained. */

@@ -84,11 +84,12 @@ export function createRunFunction(options: RunFunctionOptions): RunFunction {
 
       const { demand, logFields, logger, tenantCall, trace } = state;
       const group = groupOf(step, request, xr);
+      const cache = options.responseCache;
+      const settings = step.input.responseCache;
+      const caching = cache && settings ? { cache, ...settings } : null;
       let scope = tenantCall?.scope ?? caller;
       if (requestShare && bytes.length > SMALL_MESSAGE_BYTES) {
-        const usesCache = Boolean(
-          options.responseCache && step.input.responseCache,
-        );
+        const usesCache = caching !== null;
         const large = { group, bytes: bytes.length, usesCache };
         state.share = new ShareTicket(requestShare, large, scope);
         scope = state.share.scope;
@@ -109,6 +110,7 @@ export function createRunFunction(options: RunFunctionOptions): RunFunction {
         trace,
         warnings,
         tenantCall,
+        caching,
         share: state.share,
       };
       const {

@@ -4,6 +4,7 @@ import type { Logger, RequestScope } from "../common/ports.js";
 import type { RequestTrace } from "./explain/explanation.js";
 import type { AdmittedStep } from "./request/input-cache.js";
 import type { ScannedRequest } from "./request/request.js";
+import type { ResponseCache } from "./response-cache/response-cache.js";
 import type { ShareTicket } from "./share-ticket.js";
 import type { StepWarnings } from "./step-warnings.js";
 import type { TenantCall } from "./tenants/throttle.js";
@@ -21,6 +22,11 @@ export interface StepCall {
   readonly warnings: StepWarnings;
   /** Undefined unless the call belongs to a tenant. */
   readonly tenantCall: TenantCall | undefined;
+  /** Null unless both the runtime and the step use the response cache. */
+  readonly caching: {
+    readonly cache: ResponseCache;
+    readonly maxAgeMs: number;
+  } | null;
   /** Undefined unless the request is large enough to count as request memory. */
   readonly share: ShareTicket | undefined;
 }

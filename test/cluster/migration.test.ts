@@ -60,7 +60,9 @@ function sh(script: string): string {
 
 /** Installs examples/go as an ordinary Function. */
 function installContainer(): void {
-  cpSync(`${root}/examples/go`, DIR, { recursive: true });
+  // A module that was built in the clone would match the test's `out/*.wasm`.
+  const filter = (path: string) => path !== `${root}/examples/go/out`;
+  cpSync(`${root}/examples/go`, DIR, { recursive: true, filter });
   rmSync(`${DIR}/wasmfn.yaml`);
   writeFileSync(`${DIR}/address.go`, ADDRESS_GO);
   sh("CGO_ENABLED=0 GOOS=linux go build -o ../container .");

@@ -909,7 +909,7 @@ ${name}:
       expect(stdout).toContain("2 admitted, 0 refused, 2 warnings");
       expect(stderr).toMatch(/warning: --own-repository: .* public registry/u);
       expect(stderr).toMatch(
-        /warning: --sandbox-policy-file: .* add a permit/u,
+        /warning: --sandbox-policy-file: .* resource is Kind/u,
       );
     });
 
