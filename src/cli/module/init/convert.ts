@@ -10,7 +10,12 @@ import {
   overrideWarning,
   withNameOverride,
 } from "./build-script.js";
-import { type Additions, BUILD_ADVICE, type Conversion } from "./conversion.js";
+import {
+  type Additions,
+  BUILD_ADVICE,
+  type Conversion,
+  IncompleteEntryError,
+} from "./conversion.js";
 import { missingInGoFunction } from "./go-function.js";
 import { manifestNameOf } from "./manifest-name.js";
 import { pythonFunction } from "./python-function.js";
@@ -75,6 +80,8 @@ export async function convert(
     const additions = await conversion.additions(folder);
     return await withLineEndings(await withName(additions, folder), folder);
   } catch (thrown) {
+    // The project has no entry point, so its build would fail anyway.
+    if (thrown instanceof IncompleteEntryError) throw thrown;
     const isConverted =
       (await hasAdapter(folder, language)) &&
       (await exists(join(folder, BUILD_SCRIPT)));

@@ -217,6 +217,17 @@ describe("cli/module/init upgrades an adapter", () => {
     expect(filesIn(dir)["wasmfn/build.js"]).toBe(current["wasmfn/build.js"]);
   });
 
+  it("prints the entry point that a converted project lacks", async () => {
+    const { dir } = await oldProject("typescript");
+    rmSync(join(dir, "module.mjs"));
+    write(dir, { "src/main.ts": 'import "./backup.js";' });
+
+    const { code, stderr } = await init(dir);
+
+    expect(code).toBe(2);
+    expect(stderr).toContain('// src/main.ts:1: import "./backup.js";');
+  });
+
   it("prints the lines that an old Cargo.toml needs, until it has them", async () => {
     const { dir } = await oldProject("rust");
 

@@ -127,6 +127,26 @@ describe("cli/module/init/typescript-server: files", () => {
       want: '\n// start.ts:1: import "./src/main.js";\n',
     },
     {
+      name: "a server in another folder",
+      files: { "cmd/start.ts": "serve(fake);" },
+      want: "\n// cmd/start.ts:1: ",
+    },
+    {
+      name: "a main file that serves through a library",
+      files: { "src/main.ts": "run(labelled(fn));" },
+      want: "\n// src/main.ts:1: ",
+    },
+    ...["./dist/listen.js", "#listen", "./src/listen/index.js"].map((path) => ({
+      name: `a file that imports the server as ${path}`,
+      files: { "src/listen.ts": plain, "start.ts": `import "${path}";` },
+      want: "\n// start.ts:1: ",
+    })),
+    {
+      name: "a bundled server, without listing it",
+      files: { "bin/all.cjs": "serve(a);\n".repeat(30_000) },
+      want: "bin/all.cjs:1: the file has more than 1000 lines\nRepeat",
+    },
+    {
       name: "a line with a control character",
       files: { "main.ts": 'serve("\u001b");' },
       want: '\n// main.ts:1: serve("\\u{1b}");\n',
