@@ -60,6 +60,11 @@ const outside = () => [
   list("configmaps", "-n", VICTIM),
 ];
 
+const runUpgradeQuery = (text: string) =>
+  run("bash", ["-c", codeBlock("docs/upgrading.md", "sh", text)], {
+    env: kubectlEnv(),
+  });
+
 beforeAll(() => {
   const compose = platformStep({ script: {}, compose: { generated: {} } });
   define("ConfinedApp", "Namespaced", [compose, hookStepWithoutProfile("")]);
@@ -188,12 +193,7 @@ describe("by default, a namespaced XR's module", () => {
 it("a namespace does not limit a permitted cluster-scoped kind, and the upgrade page finds the object", async () => {
   const tenant = new Tenant("UnwiseApp");
   const { namespace } = tenant;
-  const query = () =>
-    run(
-      "bash",
-      ["-c", codeBlock("docs/upgrading.md", "sh", "--namespaced=false")],
-      { env: kubectlEnv() },
-    );
+  const query = () => runUpgradeQuery("--namespaced=false");
   expect(query()).toBe("");
 
   tenant.setHook(
@@ -239,4 +239,7 @@ it("a claim's nested XR is confined to the claim's namespace, whatever label the
   await expect
     .poll(() => named("configmaps", "nested", "-n", namespace))
     .toBeDefined();
+  expect(runUpgradeQuery("nested: ")).toMatch(
+    /^adds: nestedpart-\w+ v1 ConfigMap$[^]*^nested: nestedpart-/mu,
+  );
 });
