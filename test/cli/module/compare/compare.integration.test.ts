@@ -322,6 +322,8 @@ describe.skipIf(missingTool("go"))("cli/module/compare compare", () => {
       recorded: {
         input: {
           module: { type: "OCI", from: "spec.module" },
+          compositionPolicy:
+            'permit (principal, action == Action::"composeResource", resource in Group::"s3.example.org");',
           configFrom: "spec.config",
           config: { size: 1 },
         },
