@@ -193,7 +193,7 @@ describe.skipIf(missingPythonTools())("module build: Python", () => {
       "functions/compose-app/serve.py": "serve(FunctionRunner(backups=True))",
     });
     expect(await run(`${BUILD} functions/compose-app`, 1)).toMatch(
-      /serve\.py:1: .* other settings.*\n.* save it as \S+compose-app\/module\.py:\n[^]*runner = FunctionRunner\(\)/u,
+      /serve\.py:1: .*backups=True.*\n.* Save this as \S+compose-app\/module\.py:\n[^]*runner = FunctionRunner\(\)/u,
     );
 
     // The recipes reuse this project, because installing its dependencies takes most of the time.

@@ -21,10 +21,11 @@ describe("module init without --lang", () => {
     ["typescript/function", "module.mjs"],
   ])("detects the language of %s", async (fixture, entry) => {
     const { run } = project({});
+    await run(`cp -R "${root}/test/guests/${fixture}/." .`);
+    // The TypeScript fixture's server is not plain, and would stop the conversion.
+    await run("rm -f src/main.ts");
 
-    expect(
-      await run(`cp -R "${root}/test/guests/${fixture}/." . && ${INIT} .`),
-    ).toContain(`added ${entry}\n`);
+    expect(await run(`${INIT} .`)).toContain(`added ${entry}\n`);
   });
 
   it.each([
