@@ -1,3 +1,5 @@
+import fc from "fast-check";
+import ts from "typescript";
 import { describe, expect, it } from "vitest";
 
 import {
@@ -96,6 +98,70 @@ describe("cli/module/init/typescript-server: statements", () => {
   });
 });
 
+describe("cli/module/init/typescript-server: properties", () => {
+  const SERVER = `const log = pino ( { level : process . env . LEVEL ?? "info" } ) ;
+    function main ( flags : Record < string , unknown > ) {
+      if ( flags . debug ) log . info ( { flags } , 'starting' ) ;
+      const server = serve ( new Fn ( ) , { logger : log } ) ;
+      process . on ( "SIGTERM" , ( ) => { server . tryShutdown ( ) } ) ;
+    }
+    try { main ( { debug : true } ) } catch ( error ) { console . error ( error ) }`;
+
+  const punctuation = fc.constantFrom(
+    ..."( ) [ ] { } < > , ; : . ? = => / \\ \" ' ` ${ // /* */ #!".split(" "),
+    ..."\n \r \u2028 as type const import x".split(" "),
+    "",
+  );
+  const position = fc.nat(SERVER.split(" ").length);
+
+  /** Whether the TypeScript compiler reads the code as valid, and as calling `configure`. */
+  function callsSetup(code: string): boolean {
+    const { outputText, diagnostics } = ts.transpileModule(code, {
+      reportDiagnostics: true,
+      compilerOptions: { target: ts.ScriptTarget.ESNext },
+    });
+    const hasCall = (node: ts.Node): boolean =>
+      (ts.isCallExpression(node) &&
+        ts.isIdentifier(node.expression) &&
+        node.expression.text === "configure") ||
+      ts.forEachChild(node, hasCall) === true;
+    return (
+      diagnostics?.length === 0 &&
+      hasCall(ts.createSourceFile("a.js", outputText, ts.ScriptTarget.ESNext))
+    );
+  }
+
+  it("accepts a plain server with any comments between its tokens", () => {
+    const comment = fc.constantFrom("/* configure(); */", "/* ' */", "/*`//*/");
+    fc.assert(
+      fc.property(fc.array(fc.tuple(position, comment)), (comments) => {
+        const tokens = SERVER.split(" ");
+        for (const [at, text] of comments) tokens.splice(at, 0, text);
+
+        expect(listed(tokens.join(" "))).toEqual([]);
+      }),
+    );
+  });
+
+  it("accepts no edited server in which the compiler finds a call to setup code", () => {
+    const edit = fc.tuple(position, fc.nat(1), punctuation);
+    const around = fc.string({ unit: punctuation, maxLength: 2 });
+    const call = fc.tuple(position, around, around);
+    fc.assert(
+      fc.property(fc.array(edit, { maxLength: 2 }), call, (edits, added) => {
+        const [at, before, after] = added;
+        const tokens = SERVER.split(" ");
+        tokens.splice(at, 0, `${before} configure() ${after}`);
+        for (const each of edits) tokens.splice(...each);
+        const code = tokens.join(" ");
+
+        expect(listed(code).length === 0 && callsSetup(code)).toBe(false);
+      }),
+      { examples: [[[], [0, "", ";"]]] },
+    );
+  });
+});
+
 describe("cli/module/init/typescript-server: files", () => {
   const plain = `${IMPORTS}\nserve(new Fn());`;
 
@@ -141,11 +207,11 @@ describe("cli/module/init/typescript-server: files", () => {
       files: { "src/listen.ts": plain, "start.ts": `import "${path}";` },
       want: "\n// start.ts:1: ",
     })),
-    {
-      name: "a bundled server, without listing it",
-      files: { "bin/all.cjs": "serve(a);\n".repeat(30_000) },
-      want: "bin/all.cjs:1: the file has more than 1000 lines\nRepeat",
-    },
+    ...Object.entries({ bundled: "\n", minified: "" }).map(([form, end]) => ({
+      name: `a ${form} server, without listing it`,
+      files: { "bin/all.cjs": `serve(a);${end}`.repeat(30_000) },
+      want: "bin/all.cjs:1: the file has more than 40000 characters\nRepeat",
+    })),
     {
       name: "a line with a control character",
       files: { "main.ts": 'serve("\u001b");' },
