@@ -4,9 +4,9 @@
 # that script, not this file.
 # All stages use the same Debian release, so the runtime has the libraries that the build links.
 # To pin a base image by digest, pass --build-arg RUNTIME_IMAGE=…@sha256:…
-ARG RUST_IMAGE=docker.io/library/rust:1.95-slim-trixie
-ARG NODE_IMAGE=docker.io/library/node:24-trixie-slim
-ARG RUNTIME_IMAGE=gcr.io/distroless/nodejs24-debian13
+ARG RUST_IMAGE=docker.io/library/rust:1.100-slim-trixie
+ARG NODE_IMAGE=docker.io/library/node:26-trixie-slim
+ARG RUNTIME_IMAGE=gcr.io/distroless/nodejs26-debian13
 
 FROM ${RUST_IMAGE} AS native
 ENV CARGO_TARGET_DIR=/target
@@ -64,5 +64,5 @@ EXPOSE 9443 8080 8081
 # Numeric, so that Kubernetes sees that it is not root. The user need not exist.
 USER 65532:65532
 # Not CMD, which the args of a container replace.
-# The flag limits V8's young generation to 32 MB. By default, Node 24 lets it grow to 128 MB.
+# The flag limits V8's young generation to 32 MB. By default, it grows with the memory limit.
 ENTRYPOINT ["/nodejs/bin/node", "--max-semi-space-size=16", "/app/dist/main.js"]

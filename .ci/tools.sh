@@ -105,13 +105,3 @@ build_python_extensions() {
   install_rust_target wasm32-wasip2 && cd sdk/python &&
     retry python3 -B -m builder extensions ../../build/python-extensions
 }
-
-# Puts the image's version of Node on the PATH. npm has the official binaries.
-use_image_node() {
-  [[ $(node --version) != "v$IMAGE_NODE_VERSION".* ]] || return 0
-  local package
-  package=node-linux-$(node --print process.arch)
-  retry npm install --no-save --prefix "$TOOLS_DIR/node" "$package@$IMAGE_NODE_VERSION"
-  PATH=$TOOLS_DIR/node/node_modules/$package/bin:$PATH
-  node --version | grep "^v$IMAGE_NODE_VERSION\\."
-}

@@ -17,12 +17,12 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        stage: [lint, native, fast, server, toolchains, image-node, demo]
+        stage: [lint, native, fast, server, toolchains, demo]
     runs-on: ubuntu-24.04
     timeout-minutes: 100
     # .ci/run expects root on Debian 12. Some tests create mount namespaces.
     container:
-      image: buildpack-deps:bookworm
+      image: python:3.15-bookworm
       options: --init --privileged
     permissions:
       contents: read
@@ -33,7 +33,6 @@ jobs:
       - uses: ./.github/actions/setup
         with:
           tools: node rust go
-          node-version: ci
           cache: ${{ matrix.stage }}
       - run: .ci/run "$STAGE"
         env:
@@ -41,8 +40,8 @@ jobs:
       - if: matrix.stage == 'lint'
         run: npm run lint:macos
 
-  # The README's two commands, with only the tools that it names and the oldest supported Node.
-  oldest-node:
+  # The README's two commands, with only the tools that it names.
+  readme:
     runs-on: ubuntu-24.04
     timeout-minutes: 30
     container:
@@ -57,7 +56,6 @@ jobs:
       - uses: ./.github/actions/setup
         with:
           tools: node rust
-          node-version: "20.19.0"
-          cache: oldest-node
+          cache: readme
       - run: npm run demo
       - run: npm test

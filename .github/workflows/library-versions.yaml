@@ -11,7 +11,7 @@ permissions: {}
 jobs:
   newest:
     runs-on: ubuntu-24.04
-    container: buildpack-deps:bookworm
+    container: python:3.15-bookworm
     timeout-minutes: 60
     permissions:
       contents: read
@@ -27,7 +27,7 @@ jobs:
           cache: library-versions
       - run: |
           apt-get update
-          apt-get install --yes --no-install-recommends clang wasi-libc libclang-rt-dev-wasm32 python3-dev python3-venv
+          apt-get install --yes --no-install-recommends clang wasi-libc libclang-rt-dev-wasm32
           rustup target add wasm32-wasip2
       - run: npm ci
       - run: npm run test:newest

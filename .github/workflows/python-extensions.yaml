@@ -9,7 +9,7 @@ jobs:
   # They are WebAssembly, so one build serves the packages of all systems.
   python-extensions:
     runs-on: ubuntu-24.04
-    container: buildpack-deps:bookworm
+    container: python:3.15-bookworm
     permissions:
       contents: read
     steps:
@@ -21,7 +21,7 @@ jobs:
           tools: rust
       - run: |
           apt-get update
-          apt-get install --yes --no-install-recommends clang wasi-libc libclang-rt-dev-wasm32 python3-dev python3-venv
+          apt-get install --yes --no-install-recommends clang wasi-libc libclang-rt-dev-wasm32
           rustup target add wasm32-wasip2
           cd sdk/python && python3 -m builder extensions ../../python-extensions
       - uses: actions/upload-artifact@b7c566a772e6b6bfb58ed0dc250532a479d7789f # v6.0.0

@@ -28,7 +28,7 @@ jobs:
       - run: node scripts/release-notes.mjs --tag "$GITHUB_REF_NAME"
       - id: base
         run: |
-          base=gcr.io/distroless/nodejs24-debian13
+          base=gcr.io/distroless/nodejs26-debian13
           digest=$(skopeo inspect --no-tags --format '{{.Digest}}' "docker://$base")
           echo "image=$base@$digest" | tee --append "$GITHUB_OUTPUT"
 

@@ -11,8 +11,6 @@ import { readText } from "./content.mjs";
 const SLOWEST_FILES = 5;
 /** The exit code of `timeout`. */
 const TIMED_OUT = "124";
-/** This stage repeats tests that other stages have counted. */
-const REPEATING_STAGE = "image-node";
 
 /**
  * @param {string} dir the reports that .ci/run wrote
@@ -43,9 +41,7 @@ export function summary(stages) {
   const failures = stages.flatMap((stage) =>
     stage.failures.map((failure) => `failed: ${stage.name}: ${failure}`),
   );
-  const passed = stages
-    .filter(({ name }) => name !== REPEATING_STAGE)
-    .reduce((sum, stage) => sum + stage.passed, 0);
+  const passed = stages.reduce((sum, stage) => sum + stage.passed, 0);
   return [
     ...stages.flatMap(timesOf),
     ...failures,

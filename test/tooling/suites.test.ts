@@ -7,7 +7,7 @@ import { parse } from "yaml";
 
 import { committedFiles, root, textOf } from "../support/committed-files.js";
 
-const { scripts, engines } = JSON.parse(textOf("package.json"));
+const { scripts } = JSON.parse(textOf("package.json"));
 
 const TOOLCHAIN_PIN =
   /(?:version: "?|rust:|rustup default |toolchain )(?:\d|stable).*/g;
@@ -73,24 +73,22 @@ describe("tooling/suites", () => {
     expect(jobs.test.strategy.matrix.stage).toEqual(stages.split(" "));
   });
 
-  it("gives workflows the image's Node.js by default", () => {
+  it("gives workflows the image's Node.js", () => {
     const [, major] = /^ARG NODE_IMAGE=.*node:(\d+)/m.exec(
       textOf("Dockerfile"),
     );
 
-    expect(textOf(".ci/versions")).toContain(`IMAGE_NODE_VERSION=${major}\n`);
+    expect(textOf(".ci/versions")).toContain(`\nNODE_VERSION=${major}\n`);
     expect(textOf(".github/actions/setup/action.yaml")).toContain(
-      "|| env.IMAGE_NODE_VERSION }}",
+      "node-version: ${{ env.NODE_VERSION }}",
     );
   });
 
-  it("pins no toolchain in a workflow, except the oldest supported Node", () => {
+  it("pins no toolchain in a workflow", () => {
     const pins = committedFiles()
       .filter((file) => file.startsWith(".github/workflows/"))
       .flatMap((file) => textOf(file).match(TOOLCHAIN_PIN) ?? []);
 
-    expect(pins).toEqual([
-      expect.stringContaining(engines.node.replace(">=", "")),
-    ]);
+    expect(pins).toEqual([]);
   });
 });

@@ -5,9 +5,6 @@ inputs:
   tools:
     description: Any of node, rust, go and helm.
     default: node
-  node-version:
-    description: Replaces the default, which is the image's Node.js. `ci` selects that of .ci/versions.
-    default: ""
   go-version:
     description: The variable of .ci/versions that has Go's version.
     default: GO_VERSION
@@ -29,7 +26,7 @@ runs:
     - if: contains(inputs.tools, 'node')
       uses: actions/setup-node@a0853c24544627f65ddf259abe73b1d18a591444 # v5.0.0
       with:
-        node-version: ${{ inputs.node-version == 'ci' && env.NODE_VERSION || inputs.node-version || env.IMAGE_NODE_VERSION }}
+        node-version: ${{ env.NODE_VERSION }}
     - if: contains(inputs.tools, 'go')
       uses: actions/setup-go@924ae3a1cded613372ab5595356fb5720e22ba16 # v6.5.0
       with:

@@ -100,16 +100,6 @@ describe("scripts/test-summary", () => {
       },
       want: /0 passed, 1 failed/,
     },
-    {
-      name: "a repeated test fails on the image's Node",
-      files: {
-        stages: "fast 0 0\nserver 0 0\nimage-node 1 0",
-        "fast.json": report(2),
-        "server.json": report(10),
-        "image-node.json": report(5, ["a test"]),
-      },
-      want: /failed: image-node: a test\n12 passed, 1 failed/,
-    },
   ])("fails when $name", async ({ files, want }) => {
     expect(await project(files).run(SUMMARY, 1)).toMatch(want);
   });
