@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import type { PathSegment } from "../../src/admission/composite.js";
 import {
@@ -124,7 +124,7 @@ describe("admission/field-path", () => {
     });
   });
 
-  it("round-trips any path through formatFieldPath", () => {
+  it("round-trips any path through formatFieldPath", async () => {
     const segment = fc.oneof(
       fc.stringMatching(/^[A-Za-z_][A-Za-z0-9_-]{0,10}$/),
       fc.string({ unit: "binary", maxLength: 10 }),
@@ -137,7 +137,7 @@ describe("admission/field-path", () => {
       )
       .map(([root, rest]): PathSegment[] => [root, ...rest]);
 
-    fc.assert(
+    await fc.assert(
       fc.property(path, (value) => {
         const text = formatFieldPath(value);
 
@@ -147,10 +147,10 @@ describe("admission/field-path", () => {
     );
   });
 
-  it("parses quoted and unquoted bracket names identically", () => {
+  it("parses quoted and unquoted bracket names identically", async () => {
     const name = fc.stringMatching(/^[a-z0-9./_-]*[a-z][a-z0-9./_-]*$/);
 
-    fc.assert(
+    await fc.assert(
       fc.property(name, (text) => {
         fc.pre(!text.startsWith("-"));
 
@@ -161,7 +161,7 @@ describe("admission/field-path", () => {
     );
   });
 
-  it("never throws, and returns a short one-line error for any invalid input", () => {
+  it("never throws, and returns a short one-line error for any invalid input", async () => {
     const text = fc
       .tuple(
         fc.constantFrom("", "spec", "spec.", "spec[", 'spec["', "status[1"),
@@ -169,7 +169,7 @@ describe("admission/field-path", () => {
       )
       .map((parts) => parts.join(""));
 
-    fc.assert(
+    await fc.assert(
       fc.property(text, (any) => {
         const result = parseFieldPath(any);
 

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 
 import { admitInput, type InputCeilings } from "../../src/admission/input.js";
@@ -124,13 +124,13 @@ describe("admission/validation-errors", () => {
     expect(repaired).toBeNull();
   });
 
-  it("reports exactly the invalid fields, with the server's error first", () => {
+  it("reports exactly the invalid fields, with the server's error first", async () => {
     const damaged = fc
       .constantFrom(...CASES)
       .chain(({ good, bad }) =>
         fc.tuple(fc.constant(good), fc.subarray(bad, { minLength: 1 })),
       );
-    fc.assert(
+    await fc.assert(
       fc.property(damaged, ([good, bad]) => {
         const input = structuredClone(good);
         for (const [path, value] of bad) put(input, path, value);

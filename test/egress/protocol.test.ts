@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 
 import { createContinueFilter } from "../../src/egress/connections/continue-filter.js";
@@ -42,7 +42,7 @@ describe("egress: valid but unusual responses", () => {
     expect(textOf(await rig.send(API))).toContain("too many interim");
   });
 
-  it("rewrites only the interim status codes, however the bytes are chunked", () => {
+  it("rewrites only the interim status codes, however the bytes are chunked", async () => {
     const interim = fc.record({
       status: fc.constantFrom(100, 102, 103, 110),
       header: fc.constantFrom("", "x: HTTP/1.1 100\r\n", "a: b\r\nc: d\r\n"),
@@ -50,7 +50,7 @@ describe("egress: valid but unusual responses", () => {
     const body = fc.array(fc.constantFrom(CONTINUE, "\r\n", "\n", "100", "x"));
     const sizes = fc.array(fc.integer({ min: 1, max: 30 }), { minLength: 1 });
 
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(interim), body, sizes, (interims, parts, chunks) => {
         const text = (hundred: number) =>
           interims

@@ -5,7 +5,7 @@ import {
   toBinary,
 } from "@bufbuild/protobuf";
 import { BinaryWriter, WireType } from "@bufbuild/protobuf/wire";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 
 import { realisticStates } from "../../bench/realistic-state.js";
@@ -74,7 +74,7 @@ const request = fc
   })
   .map(encode);
 const random = fc
-  .infiniteStream(fc.noBias(fc.nat(999)))
+  .iterator(fc.noBias(fc.nat(999)), { minLength: Infinity })
   .map((numbers) => () => (numbers.next().value as number) / 1000);
 
 function withoutTag(bytes: Uint8Array) {
@@ -86,7 +86,7 @@ function withoutTag(bytes: Uint8Array) {
 describe("request hash: properties", () => {
   it("does not depend on the order of map entries or on meta.tag", async () => {
     await fc.assert(
-      fc.asyncProperty(request, random, name, async (bytes, next, tag) => {
+      fc.property(request, random, name, async (bytes, next, tag) => {
         const message = withoutTag(bytes);
         const retagged = encode({ ...message, meta: { ...message.meta, tag } });
 
@@ -105,7 +105,7 @@ describe("request hash: properties", () => {
     );
     const edits = fc.array(edit, { minLength: 20, maxLength: 20 });
     await fc.assert(
-      fc.asyncProperty(request, edits, async (bytes, edits) => {
+      fc.property(request, edits, async (bytes, edits) => {
         const key = await keyOf(bytes);
         for (const [position, mask] of edits) {
           const edited = Uint8Array.from(bytes);
@@ -122,7 +122,7 @@ describe("request hash: properties", () => {
   it("is equal only for equal objects", async () => {
     const many = fc.array(struct, { minLength: 30, maxLength: 30 });
     await fc.assert(
-      fc.asyncProperty(many, async (objects) => {
+      fc.property(many, async (objects) => {
         const seen = new Map<string | null, JsonObject>();
         for (const context of objects) {
           const key = await keyOf(encode({ context }));
@@ -136,7 +136,7 @@ describe("request hash: properties", () => {
   it("returns a key or null for arbitrary bytes", async () => {
     const byte = fc.constantFrom(0, 1, 2, 3, 4, 10, 11, 12, 18, 42, 50, 128);
     await fc.assert(
-      fc.asyncProperty(fc.array(byte, { maxLength: 40 }), async (bytes) => {
+      fc.property(fc.array(byte, { maxLength: 40 }), async (bytes) => {
         const key = await keyOf(field(5, Uint8Array.from(bytes)));
         expect(key === null || key.length === 32).toBe(true);
       }),

@@ -6,7 +6,7 @@ import {
   toJson,
 } from "@bufbuild/protobuf";
 import { StructSchema } from "@bufbuild/protobuf/wkt";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 
 import type { ModuleLease } from "../../src/engine/index.js";
@@ -88,7 +88,7 @@ const { object: objects } = fc.letrec<{ value: unknown; object: JsonObject }>(
 describe("struct-to-json", () => {
   it("agrees with the reference library", async () => {
     await fc.assert(
-      fc.asyncProperty(objects, async (object) => {
+      fc.property(objects, async (object) => {
         const { ok } = await call("t", encode(object));
 
         expect(JSON.parse(String(ok))).toEqual(object);
@@ -102,7 +102,7 @@ describe("struct-to-json", () => {
       maxLength: 3,
     });
     await fc.assert(
-      fc.asyncProperty(objects, edits, async (object, changes) => {
+      fc.property(objects, edits, async (object, changes) => {
         const bytes = encode({ object });
         for (const [at, byte] of changes) bytes[at % bytes.length] = byte;
 
@@ -175,7 +175,7 @@ describe("struct-to-json", () => {
 describe("struct-from-json", () => {
   it("agrees with the reference library", async () => {
     await fc.assert(
-      fc.asyncProperty(objects, async (object) => {
+      fc.property(objects, async (object) => {
         const json = JSON.stringify(object);
 
         const { ok } = await call("f", json);
@@ -192,20 +192,16 @@ describe("struct-from-json", () => {
       fc.constantFrom(...'{}[]",:\\-.e0u ', ""),
     );
     await fc.assert(
-      fc.asyncProperty(
-        objects,
-        edit,
-        async (object, [position, removed, added]) => {
-          const characters = [...JSON.stringify({ object })];
-          characters.splice(position % characters.length, removed, added);
-          const json = characters.join("");
+      fc.property(objects, edit, async (object, [position, removed, added]) => {
+        const characters = [...JSON.stringify({ object })];
+        characters.splice(position % characters.length, removed, added);
+        const json = characters.join("");
 
-          const { error, ok } = await call("f", json);
+        const { error, ok } = await call("f", json);
 
-          if (ok) expect(decode(ok)).toEqual(JSON.parse(json));
-          else expect(error).not.toBe("");
-        },
-      ),
+        if (ok) expect(decode(ok)).toEqual(JSON.parse(json));
+        else expect(error).not.toBe("");
+      }),
     );
   });
 

@@ -1,5 +1,5 @@
 import { fromBinary } from "@bufbuild/protobuf";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { afterAll, describe, expect, it } from "vitest";
 
 import { EngineError } from "../../src/engine/index.js";
@@ -166,7 +166,7 @@ describe("function minimum TTL", () => {
     expect((await call()).meta.ttl).toBeUndefined();
   });
 
-  it("reads a TTL that is split across several fields as a protobuf decoder does", () => {
+  it("reads a TTL that is split across several fields as a protobuf decoder does", async () => {
     const whole = fc.record(
       {
         seconds: fc.bigInt({ min: -(2n ** 63n), max: 2n ** 63n - 1n }),
@@ -182,7 +182,7 @@ describe("function minimum TTL", () => {
       fc.constant(responseBytes({ meta: { tag: "a" } })),
     );
 
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(piece), (pieces) => {
         const bytes = concat(...pieces);
         const { seconds = 0n, nanos = 0 } =

@@ -1,5 +1,5 @@
 import { BinaryWriter, WireType } from "@bufbuild/protobuf/wire";
-import fc, { type Arbitrary } from "fast-check";
+import * as fc from "fast-check";
 
 import { bytesField } from "../../src/function/protobuf/wire.js";
 import { concat } from "./fixtures.js";
@@ -53,7 +53,7 @@ export function group(fieldNumber: number, content: Uint8Array): Part {
 }
 
 /** Fields that no message declares, including nested groups. */
-export const unknownField: Arbitrary<Part> = fc.letrec<{ field: Part }>(
+export const unknownField: fc.Arbitrary<Part> = fc.letrec<{ field: Part }>(
   (tie) => {
     const number = fc.oneof(
       fc.integer({ min: 100, max: 2000 }),
@@ -76,7 +76,7 @@ export const unknownField: Arbitrary<Part> = fc.letrec<{ field: Part }>(
 ).field;
 
 /** Fields with the number of a length-delimited field but another wire type. Decoders skip them. */
-export function mistyped(fieldNumber: number): Arbitrary<Part> {
+export function mistyped(fieldNumber: number): fc.Arbitrary<Part> {
   const content = fc.constantFrom(new Uint8Array(), varint(1, 5).wire);
   return fc
     .oneof(
@@ -88,7 +88,9 @@ export function mistyped(fieldNumber: number): Arbitrary<Part> {
 }
 
 /** The fields from all `lists`, in any order. */
-export function shuffled(...lists: Arbitrary<Part[]>[]): Arbitrary<Part[]> {
+export function shuffled(
+  ...lists: fc.Arbitrary<Part[]>[]
+): fc.Arbitrary<Part[]> {
   return fc.tuple(...lists).chain((generated) => {
     const parts = generated.flat();
     return fc.shuffledSubarray(parts, { minLength: parts.length });
@@ -97,9 +99,9 @@ export function shuffled(...lists: Arbitrary<Part[]>[]): Arbitrary<Part[]> {
 
 /** Up to `maxLength` values of `arbitrary`. */
 export function some(
-  arbitrary: Arbitrary<Part>,
+  arbitrary: fc.Arbitrary<Part>,
   maxLength = 3,
-): Arbitrary<Part[]> {
+): fc.Arbitrary<Part[]> {
   return fc.array(arbitrary, { maxLength });
 }
 
@@ -115,11 +117,11 @@ export const anyKey = fc.constantFrom(
  * The fields of a map entry: usually one key and one value, in any order, with optional stray
  * fields.
  */
-function entryFields(value: Arbitrary<Part[]>): Arbitrary<Part[]> {
+function entryFields(value: fc.Arbitrary<Part[]>): fc.Arbitrary<Part[]> {
   const key = anyKey.map((name) => text(1, name));
   const piece = value.map((parts) => message(2, parts));
   const stray = fc.oneof(unknownField, mistyped(1), mistyped(2));
-  const usually = (arbitrary: Arbitrary<Part>) =>
+  const usually = (arbitrary: fc.Arbitrary<Part>) =>
     fc.oneof(
       { weight: 4, arbitrary: arbitrary.map((only) => [only]) },
       { weight: 1, arbitrary: some(arbitrary) },
@@ -131,7 +133,7 @@ function entryFields(value: Arbitrary<Part[]>): Arbitrary<Part[]> {
  * The fields of a `google.protobuf.Struct`, including every non-standard encoding that decoders
  * accept.
  */
-export const structFields: Arbitrary<Part[]> = fc.letrec<{
+export const structFields: fc.Arbitrary<Part[]> = fc.letrec<{
   struct: Part[];
   value: Part[];
 }>((tie) => {

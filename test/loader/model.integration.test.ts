@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 
 import { commands, setups } from "./model/commands.js";
@@ -22,7 +22,7 @@ it(
     const { add, calls, situations } = createStatistics();
 
     await fc.assert(
-      fc.asyncProperty(setups, commands, async (setup, sequence) => {
+      fc.property(setups, commands, async (setup, sequence) => {
         const world = new World(setup);
         const simulation = await startSimulation(world);
         try {
@@ -35,7 +35,11 @@ it(
           await simulation.stop();
         }
       }),
-      { examples, numRuns: numRuns + examples.length, unbiased: true },
+      {
+        examples,
+        numRuns: numRuns + examples.length,
+        plugins: [fc.unbiased()],
+      },
     );
 
     if (process.env["PROPERTY_RUNS"])

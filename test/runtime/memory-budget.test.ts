@@ -3,7 +3,7 @@ import os from "node:os";
 import { syncBuiltinESMExports } from "node:module";
 
 import { Command } from "commander";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { afterEach, describe, expect, it, vi } from "vitest";
 import { parse } from "yaml";
 
@@ -108,12 +108,12 @@ describe("memory budget", () => {
     expect(resources.limits.memory).toBe(`${DEFAULT_LIMIT_GIB}Gi`);
   });
 
-  it("derives positive limits that fit any budget", () => {
+  it("derives positive limits that fit any budget", async () => {
     const budgets = fc.oneof(
       fc.integer({ min: 512, max: 5000 }),
       fc.integer({ min: 512, max: 2 ** 20 }),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(budgets, fc.integer({ min: 1, max: 8192 }), (budget, run) => {
         const { logged, warnings } = apply([
           `--memory-budget=${budget}`,

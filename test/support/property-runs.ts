@@ -3,7 +3,7 @@
  * change that caused it. To fuzz, run `PROPERTY_RUNS=100000 npx vitest run <file>`, and set
  * `PROPERTY_SEED` for other values.
  */
-import fc from "fast-check";
+import * as fc from "fast-check";
 
 const { PROPERTY_RUNS: runs, PROPERTY_SEED: seed = "1" } = process.env;
 

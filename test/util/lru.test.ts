@@ -1,11 +1,11 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { LRUCache } from "lru-cache";
 import { describe, expect, it } from "vitest";
 
 import { entryLimit } from "../../src/util/lru.js";
 
 describe("util/lru entryLimit", () => {
-  it("keeps the same entries as the `max` option", () => {
+  it("keeps the same entries as the `max` option", async () => {
     const operation = fc.tuple(
       fc.constantFrom(
         (cache, key, value) => cache.set(key, value),
@@ -18,7 +18,7 @@ describe("util/lru entryLimit", () => {
     );
     const operations = fc.array(operation, { maxLength: 100, size: "max" });
 
-    fc.assert(
+    await fc.assert(
       fc.property(fc.integer({ min: 1, max: 5 }), operations, (max, steps) => {
         const growing = new LRUCache({
           ...entryLimit(max),

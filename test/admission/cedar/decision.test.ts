@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 
 import {
@@ -164,8 +164,8 @@ describe("admission/cedar/decision", () => {
       request,
     );
 
-    it("is equal exactly when policy, principal and request are equal", () => {
-      fc.assert(
+    it("is equal exactly when policy, principal and request are equal", async () => {
+      await fc.assert(
         fc.property(keyInputs, keyInputs, (a, b) => {
           expect(keyOf(a) === keyOf(b)).toBe(
             JSON.stringify(a) === JSON.stringify(b),

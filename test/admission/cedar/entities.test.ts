@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 
 import {
@@ -68,8 +68,8 @@ describe("admission/cedar/entities", () => {
       expect(repositoryAncestors(location)?.sort()).toEqual(want.sort());
     });
 
-    it("returns exactly the prefixes that end at a slash", () => {
-      fc.assert(
+    it("returns exactly the prefixes that end at a slash", async () => {
+      await fc.assert(
         fc.property(
           fc.constantFrom("", "https://", "http://"),
           fc.array(segment, { minLength: 1, maxLength: 6 }),
@@ -128,8 +128,8 @@ describe("admission/cedar/entities", () => {
       expect(hostAncestors(host)).toEqual(want);
     });
 
-    it("returns only whole parent domains and their wildcards", () => {
-      fc.assert(
+    it("returns only whole parent domains and their wildcards", async () => {
+      await fc.assert(
         fc.property(
           fc.array(label, { minLength: 1, maxLength: 6 }),
           fc.boolean(),

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { beforeAll, describe, expect, it } from "vitest";
 
 import { type Cedar, loadCedar } from "../../../src/admission/cedar/cedar.js";
@@ -126,9 +126,9 @@ describe("admission/cedar/folded", () => {
       return parts.type === "success" ? parts.policies.length : parts.errors;
     };
 
-    it("detects every policy that loses a rule when its lines are joined, and accepts the original", () => {
+    it("detects every policy that loses a rule when its lines are joined, and accepts the original", async () => {
       let found = 0;
-      fc.assert(
+      await fc.assert(
         fc.property(lines, fc.constantFrom("\n", "\r\n", "\r"), (all, end) => {
           const texts = all.map(({ text }) => text);
           const count = all.filter(({ kind }) => kind === "rule").length;

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 
 import { withMemoryMaximum } from "../../../src/admission/cedar/wasm-memory.js";
@@ -25,8 +25,8 @@ describe("admission/cedar/wasm-memory", () => {
     ]);
   });
 
-  it("encodes page counts of any LEB128 length", () => {
-    fc.assert(
+  it("encodes page counts of any LEB128 length", async () => {
+    await fc.assert(
       fc.property(
         fc.integer({ min: 0, max: 65_536 }),
         fc.integer({ min: 0, max: 65_536 }),

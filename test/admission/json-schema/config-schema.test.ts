@@ -1,6 +1,6 @@
 import { Ajv } from "ajv";
 import { Ajv2020 } from "ajv/dist/2020.js";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 
 import type { JsonValue } from "../../../src/util/formats/json.js";
@@ -327,7 +327,7 @@ describe("admission/manifest/config-schema", () => {
       }
     });
 
-    it("reports the same failure regardless of the config's field order", () => {
+    it("reports the same failure regardless of the config's field order", async () => {
       const check = checkerOf({
         patternProperties: { "^p": { type: "string" } },
         propertyNames: { maxLength: 3 },
@@ -338,7 +338,7 @@ describe("admission/manifest/config-schema", () => {
         { selector: ([name]) => name },
       );
 
-      fc.assert(
+      await fc.assert(
         fc.property(fields, (entries) => {
           const forward = check(Object.fromEntries(entries));
           const backward = check(Object.fromEntries(entries.toReversed()));
@@ -1241,8 +1241,8 @@ describe("admission/manifest/config-schema", () => {
     expect(checkerOf(schema)(config) !== null).toBe(isRefused);
   });
 
-  it("agrees with ajv", () => {
-    fc.assert(
+  it("agrees with ajv", async () => {
+    await fc.assert(
       fc.property(
         arbitrarySchema(),
         fc.array(arbitraryConfig(), { minLength: 10, maxLength: 10 }),
@@ -1278,11 +1278,11 @@ describe("admission/manifest/config-schema", () => {
     );
   });
 
-  it("agrees with ajv on draft-07", () => {
+  it("agrees with ajv on draft-07", async () => {
     const $schema = "http://json-schema.org/draft-07/schema#";
     const schemas = arbitrarySchema().map(toDraft07);
 
-    fc.assert(
+    await fc.assert(
       fc.property(
         schemas,
         fc.array(arbitraryConfig(), { minLength: 10, maxLength: 10 }),

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 
 import { isMultiple } from "../../../src/admission/json-schema/decimal.js";
@@ -30,8 +30,8 @@ describe("admission/json-schema/decimal", () => {
     expect(isMultiple(value, divisor)).toBe(false);
   });
 
-  it("agrees with the % operator for integers", () => {
-    fc.assert(
+  it("agrees with the % operator for integers", async () => {
+    await fc.assert(
       fc.property(fc.integer(), fc.integer({ min: 1 }), (value, divisor) => {
         expect(isMultiple(value, divisor)).toBe(value % divisor === 0);
       }),

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 
 import { formats } from "../../../src/admission/json-schema/formats.js";
@@ -75,16 +75,16 @@ describe("admission/json-schema/formats", () => {
         })
         .map((date) => date.toISOString()),
     },
-  ])("$name accepts every generated valid value", ({ name, texts }) => {
-    fc.assert(
+  ])("$name accepts every generated valid value", async ({ name, texts }) => {
+    await fc.assert(
       fc.property(texts, (text) => {
         expect(matches(name, text)).toBe(true);
       }),
     );
   });
 
-  it("never throws for any input", () => {
-    fc.assert(
+  it("never throws for any input", async () => {
+    await fc.assert(
       fc.property(fc.string({ unit: "binary" }), (text) => {
         for (const name of formats.keys())
           expect(typeof matches(name, text)).toBe("boolean");

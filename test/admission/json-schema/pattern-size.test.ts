@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { RE2JS } from "re2js";
 import { describe, expect, it } from "vitest";
 
@@ -10,7 +10,7 @@ const PARTS =
   );
 
 describe("admission/json-schema/pattern-size", () => {
-  it("never underestimates RE2's program size", () => {
+  it("never underestimates RE2's program size", async () => {
     const pattern = fc
       .array(fc.constantFrom(...PARTS), { maxLength: 16 })
       .map((parts) => parts.join(""))
@@ -19,7 +19,7 @@ describe("admission/json-schema/pattern-size", () => {
           isPattern(text) && (patternSize(text)?.instructions ?? 0) < 5000,
       );
 
-    fc.assert(
+    await fc.assert(
       fc.property(pattern, (text) => {
         const size = patternSize(text);
         if (size === null) return;

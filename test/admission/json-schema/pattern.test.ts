@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 
 import {
@@ -70,7 +70,7 @@ describe("admission/json-schema/pattern", () => {
     expect(compile(source).test(text)).toBe(want);
   });
 
-  it("agrees with RegExp on the syntax that both support", () => {
+  it("agrees with RegExp on the syntax that both support", async () => {
     const parts = fc.constantFrom(
       "a",
       "b",
@@ -96,7 +96,7 @@ describe("admission/json-schema/pattern", () => {
       maxLength: 8,
     });
 
-    fc.assert(
+    await fc.assert(
       fc.property(
         source,
         fc.array(text, { minLength: 5 }),
@@ -213,8 +213,8 @@ describe("admission/json-schema/pattern", () => {
     expect(compile("^\\\\k$").test("\\k")).toBe(true);
   });
 
-  it("never throws for any pattern", () => {
-    fc.assert(
+  it("never throws for any pattern", async () => {
+    await fc.assert(
       fc.property(fc.string({ unit: "binary" }), (source) => {
         const result = createPatterns().compile(source);
         if (result.kind === "ok") result.value.test(source);

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 
 import {
@@ -183,7 +183,7 @@ describe("admission/manifest/host", () => {
       });
     });
 
-    it("returns only hosts that the URL parser leaves unchanged", () => {
+    it("returns only hosts that the URL parser leaves unchanged", async () => {
       const text = fc.oneof(
         fc.domain(),
         fc.ipV4Extended(),
@@ -192,7 +192,7 @@ describe("admission/manifest/host", () => {
         fc.string(),
       );
 
-      fc.assert(
+      await fc.assert(
         fc.property(text, (host) => {
           const parsed = parseHost(host);
           if (parsed.kind === "error") return;

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 
 import { parseJson } from "../../../src/admission/manifest/json-document.js";
@@ -6,8 +6,8 @@ import { parseJson } from "../../../src/admission/manifest/json-document.js";
 const nested = (levels: number) => "[".repeat(levels) + "]".repeat(levels);
 
 describe("admission/manifest/json-document", () => {
-  it("agrees with JSON.parse on generated values", () => {
-    fc.assert(
+  it("agrees with JSON.parse on generated values", async () => {
+    await fc.assert(
       fc.property(fc.jsonValue(), (value) => {
         const text = JSON.stringify(value);
 

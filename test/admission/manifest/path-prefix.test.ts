@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 
 import { parsePathPrefix } from "../../../src/admission/manifest/path-prefix.js";
@@ -61,8 +61,8 @@ describe("admission/manifest/path-prefix", () => {
     });
   });
 
-  it("returns only paths that the URL parser leaves unchanged", () => {
-    fc.assert(
+  it("returns only paths that the URL parser leaves unchanged", async () => {
+    await fc.assert(
       fc.property(fc.string({ unit: "grapheme-ascii" }), (text) => {
         const parsed = parsePathPrefix(`/${text}`);
         if (parsed.kind === "error") return;

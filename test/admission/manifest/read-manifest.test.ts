@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { stringify } from "yaml";
 import { describe, expect, it } from "vitest";
 
@@ -513,8 +513,8 @@ describe("admission/manifest/read-manifest", () => {
     });
   });
 
-  it("never throws for any JSON value, as file or layer", () => {
-    fc.assert(
+  it("never throws for any JSON value, as file or layer", async () => {
+    await fc.assert(
       fc.property(fc.json(), (text) => {
         expect(["ok", "error"]).toContain(
           readModuleManifest("layer", utf8(text)).kind,
@@ -526,8 +526,8 @@ describe("admission/manifest/read-manifest", () => {
     );
   });
 
-  it("returns an error for arbitrary bytes, as file or layer", () => {
-    fc.assert(
+  it("returns an error for arbitrary bytes, as file or layer", async () => {
+    await fc.assert(
       fc.property(
         fc.oneof(fc.uint8Array(), fc.string({ unit: "binary" }).map(utf8)),
         (bytes) => {
@@ -538,7 +538,7 @@ describe("admission/manifest/read-manifest", () => {
     );
   });
 
-  it("never throws for any value in any field", () => {
+  it("never throws for any value in any field", async () => {
     const field = (name: string) =>
       fc.jsonValue().map((value) => ({ [name]: value }));
     const fields = fc.oneof(
@@ -552,7 +552,7 @@ describe("admission/manifest/read-manifest", () => {
       field("schema").map((config) => ({ config })),
     );
 
-    fc.assert(
+    await fc.assert(
       fc.property(fields, (some) => {
         const { kind } = readLayer({ abi: 2, ...some });
         expect(["ok", "error"]).toContain(kind);
@@ -560,8 +560,8 @@ describe("admission/manifest/read-manifest", () => {
     );
   });
 
-  it("parses a file and a layer with the same content identically", () => {
-    fc.assert(
+  it("parses a file and a layer with the same content identically", async () => {
+    await fc.assert(
       fc.property(arbitraryManifest(), (manifest) => {
         const layer = readLayer(manifest);
         const file = readModuleManifest("file", utf8(stringify(manifest)));

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 
 import {
@@ -61,8 +61,8 @@ describe("admission/manifest/semantic-version", () => {
     },
   );
 
-  it("parseShortVersion pads one or two numbers with zeros", () => {
-    fc.assert(
+  it("parseShortVersion pads one or two numbers with zeros", async () => {
+    await fc.assert(
       fc.property(fc.nat(), fc.nat(), (major, minor) => {
         const [one, two] = [`v${major}`, `${major}.${minor}`];
 

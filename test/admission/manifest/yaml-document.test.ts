@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { stringify } from "yaml";
 import { describe, expect, it } from "vitest";
 
@@ -7,8 +7,8 @@ import { parseYaml } from "../../../src/admission/manifest/yaml-document.js";
 const deep = "it nests deeper than 64 levels";
 
 describe("admission/manifest/yaml-document", () => {
-  it("round-trips any JSON value through YAML", () => {
-    fc.assert(
+  it("round-trips any JSON value through YAML", async () => {
+    await fc.assert(
       fc.property(fc.jsonValue({ stringUnit: "grapheme" }), (value) => {
         // JSON has no -0.
         const json = JSON.parse(JSON.stringify(value)) as unknown;

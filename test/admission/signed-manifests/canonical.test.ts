@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 
 import {
@@ -374,11 +374,11 @@ describe("admission/signed-manifests/canonical", () => {
     expect(digestOf(canonicalBytes(manifest))).toBe(digestOfFields(wiki));
   });
 
-  it("round-trips arbitrary strings, regardless of list order", () => {
+  it("round-trips arbitrary strings, regardless of list order", async () => {
     const text = fc
       .string({ unit: "binary", minLength: 1 })
       .filter((value) => !/[\p{Cc}\p{Cs} ]/u.test(value));
-    fc.assert(
+    await fc.assert(
       fc.property(fc.uniqueArray(text, { maxLength: 8 }), (queues) => {
         const authority = { principal: "wiki", queues };
         const bytes = canonicalBytes(read({ ...wiki, authority }));

@@ -5,7 +5,7 @@ import {
   sign,
 } from "node:crypto";
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 
 import { canonicalBytes } from "../../../src/admission/signed-manifests/canonical.js";
@@ -307,13 +307,13 @@ describe("admission/signed-manifests/carrier", () => {
     }
   });
 
-  it("refuses a signed file with any single character changed", () => {
+  it("refuses a signed file with any single character changed", async () => {
     const original = carrier();
     const change = fc.tuple(
       fc.nat(original.length - 1),
       fc.integer({ min: 32, max: 126 }),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(change, ([at, code]) => {
         const changed =
           original.slice(0, at) +

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 
 import {
@@ -649,7 +649,7 @@ describe("admission/signed-manifests/read-manifest", () => {
     );
   });
 
-  it("throws only PresenceError for any mutated document", () => {
+  it("throws only PresenceError for any mutated document", async () => {
     const snippets = [
       "{",
       "}",
@@ -677,7 +677,7 @@ describe("admission/signed-manifests/read-manifest", () => {
         ([at, snippet, cut]) =>
           text.slice(0, at) + snippet + text.slice(at + cut),
       );
-    fc.assert(
+    await fc.assert(
       fc.property(document, (written) => {
         try {
           readSignedManifest(Buffer.from(written));

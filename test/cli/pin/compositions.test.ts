@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 
 import { withDigests } from "../../../src/cli/pin/compositions.js";
@@ -253,8 +253,8 @@ module:
     end: fc.constantFrom("", "\n", "\n\n# end\n", "\n...\n", "\n---\na: b\n"),
   });
 
-  it("changes only digests, and is idempotent, in any YAML style", () => {
-    fc.assert(
+  it("changes only digests, and is idempotent, in any YAML style", async () => {
+    await fc.assert(
       fc.property(
         fc.array(fields, { minLength: 1, maxLength: 3 }),
         (styles) => {

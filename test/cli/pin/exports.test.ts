@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { parse, stringify } from "yaml";
 
@@ -15,7 +15,7 @@ const SERVER = {
 const composition = (metadata) => ({ kind: "Composition", metadata });
 
 describe("cli/pin/exports", () => {
-  it("removes only the server's fields, in any order and format", () => {
+  it("removes only the server's fields, in any order and format", async () => {
     const own = { name: "shop", ownerReferences: [{ uid: "0-2" }] };
     const fields = Object.entries({ ...SERVER, ...own });
     const order = fc.shuffledSubarray(fields, { minLength: fields.length });
@@ -30,7 +30,7 @@ describe("cli/pin/exports", () => {
         composition(structuredClone(Object.fromEntries(entries)));
       return { kind: "List", items: [item(), item()] };
     };
-    fc.assert(
+    await fc.assert(
       fc.property(order, formats, (entries, format) => {
         const kept = entries.filter(([name]) => name in own);
 

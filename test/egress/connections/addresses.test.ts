@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import ipaddr from "ipaddr.js";
 import { describe, expect, it } from "vitest";
 
@@ -111,13 +111,13 @@ describe("egress/addresses", () => {
 
   it.each(Object.keys(forms))(
     "blocks the %s form of every blocked IPv4 address",
-    (form) => {
+    async (form) => {
       const addressFilter = createAddressFilter(NO_RULES);
       const anyAddress = fc.oneof(
         fc.ipV4(),
         fc.constantFrom(...blocked.filter((one) => /^[\d.]+$/u.test(one))),
       );
-      fc.assert(
+      await fc.assert(
         fc.property(anyAddress, (ipv4) => {
           fc.pre(!addressFilter(ipv4).isAllowed);
           const text = embedded(form, ipv4);
@@ -131,8 +131,8 @@ describe("egress/addresses", () => {
 
   it.each(Object.keys(forms))(
     "applies an IPv4 forbid rule to the %s form, despite permit rules",
-    (form) => {
-      fc.assert(
+    async (form) => {
+      await fc.assert(
         fc.property(fc.ipV4(), (ipv4) => {
           fc.pre(!/^0\.0\.0\.[01]$/u.test(ipv4));
           const addressFilter = createAddressFilter({

@@ -1,6 +1,6 @@
 import { getEventListeners } from "node:events";
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 
 import { EngineError } from "../../../src/engine/error.js";
@@ -414,11 +414,11 @@ describe("engine/run/slots run memory", () => {
       checkMb: fc.nat(100),
       isCheck: fc.boolean(),
     });
-    const property = fc.asyncProperty(
+    const property = fc.property(
       fc.integer({ min: 1, max: 16 }),
       fc.integer({ min: 512, max: 1200 }),
       fc.array(run, { maxLength: 25, size: "max" }),
-      fc.infiniteStream(fc.nat()),
+      fc.iterator(fc.nat(), { minLength: Infinity }),
       async (maxConcurrentRuns, totalMb, runs, picks) => {
         const { enqueue } = open({ maxConcurrentRuns, totalMb });
         let left = runs.map(({ checkMb, maxMb, percentages, ...request }) => {
@@ -752,7 +752,7 @@ describe("engine/run/slots with random schedules", () => {
 
   it("never exceeds a limit, starts every run in order, and leaks nothing", async () => {
     await fc.assert(
-      fc.asyncProperty(bounds, schedule, async (options, actions) => {
+      fc.property(bounds, schedule, async (options, actions) => {
         const { slots, order, enqueue } = open(options);
         const jobs: Job[] = [];
         const holding = () =>

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 
 import { readableEntry } from "../../../src/function/log/readable-log.js";
@@ -158,7 +158,7 @@ describe("function/log/readable-log", () => {
     for (const line of lines.slice(1, -1)) expect(line).toMatch(/^ {4}\| /);
   });
 
-  it("round-trips arbitrary fields", () => {
+  it("round-trips arbitrary fields", async () => {
     const name = fc
       .string({ unit: "binary" })
       .filter((key) => !["time", "level", "msg"].includes(key));
@@ -168,7 +168,7 @@ describe("function/log/readable-log", () => {
       fc.jsonValue(),
     );
 
-    fc.assert(
+    await fc.assert(
       fc.property(fc.dictionary(name, value), (fields) => {
         const text = entry(fields);
 

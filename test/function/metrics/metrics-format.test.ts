@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 
 import {
@@ -179,7 +179,7 @@ describe("function/metrics/metrics-format", () => {
     expect(chooseMetricsFormat(accept)).toBe(want);
   });
 
-  it("ignores the order of the media ranges", () => {
+  it("ignores the order of the media ranges", async () => {
     const range = fc
       .tuple(
         fc.constantFrom(
@@ -194,7 +194,7 @@ describe("function/metrics/metrics-format", () => {
       )
       .map((parts) => parts.join(""));
 
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(range, { maxLength: 8 }), (ranges) => {
         expect(chooseMetricsFormat(ranges.toReversed().join(","))).toBe(
           chooseMetricsFormat(ranges.join(",")),
@@ -203,8 +203,8 @@ describe("function/metrics/metrics-format", () => {
     );
   });
 
-  it("chooses a format for any header value", () => {
-    fc.assert(
+  it("chooses a format for any header value", async () => {
+    await fc.assert(
       fc.property(fc.string({ unit: "binary" }), (accept) => {
         expect(["openmetrics", "text"]).toContain(chooseMetricsFormat(accept));
       }),

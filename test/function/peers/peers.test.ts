@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it, onTestFinished, vi } from "vitest";
 
 import { inCopyOrder } from "../../../src/function/peers/copy-order.js";
@@ -144,15 +144,15 @@ describe("peers: index", () => {
   const entry = fc.record({ name, sizeBytes: fc.nat(), ageMs: fc.nat() });
   const indexOf = (files: unknown) => JSON.stringify({ ...EMPTY_INDEX, files });
 
-  it("parses every valid index", () => {
-    fc.assert(
+  it("parses every valid index", async () => {
+    await fc.assert(
       fc.property(fc.array(entry), (files) => {
         expect(parseIndex(indexOf(files)).files).toMatchObject(files);
       }),
     );
   });
 
-  it("accepts only safe file names and sizes from arbitrary entries", () => {
+  it("accepts only safe file names and sizes from arbitrary entries", async () => {
     const odd = fc.record({
       name: fc.oneof(
         fc.jsonValue(),
@@ -162,7 +162,7 @@ describe("peers: index", () => {
       sizeBytes: fc.oneof(fc.jsonValue(), fc.integer()),
       ageMs: fc.nat(),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.oneof(odd, fc.jsonValue()), (file) => {
         let parsed;
         try {
@@ -179,7 +179,7 @@ describe("peers: index", () => {
 });
 
 describe("peers: records", () => {
-  it("returns well-formed records from any response, or rejects it", () => {
+  it("returns well-formed records from any response, or rejects it", async () => {
     const record = fc.record({
       name: fc.string(),
       ageMs: fc.nat(),
@@ -190,7 +190,7 @@ describe("peers: records", () => {
       ageMs: fc.jsonValue(),
       content: fc.jsonValue(),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.array(record),
         fc.oneof(odd, fc.jsonValue()),

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it, vi } from "vitest";
 
 import {
@@ -184,7 +184,7 @@ describe("function/protobuf/map-entry", () => {
       );
     });
 
-    it("agrees with readMapEntry", () => {
+    it("agrees with readMapEntry", async () => {
       const key = fc.constantFrom("", "a", "ab", "b", "ü", "\ufeff");
       const field = fc.oneof(
         key.map((name) => text(1, name)),
@@ -192,7 +192,7 @@ describe("function/protobuf/map-entry", () => {
         mistyped(1),
         unknownField,
       );
-      fc.assert(
+      await fc.assert(
         fc.property(some(field, 4), key, (fields, wanted) => {
           const { wire } = join(fields);
           const entry = { start: 0, end: wire.length };

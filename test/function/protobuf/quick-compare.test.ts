@@ -2,7 +2,7 @@ import { isDeepStrictEqual } from "node:util";
 
 import { fromBinary, fromJson, toBinary, toJson } from "@bufbuild/protobuf";
 import { StructSchema } from "@bufbuild/protobuf/wkt";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 
 import { QuickCompare } from "../../../src/function/protobuf/quick-compare.js";
@@ -47,8 +47,8 @@ function decode(bytes: Uint8Array) {
 }
 
 describe("function/protobuf/quick-compare", () => {
-  it("ignores the order of keys at any depth", () => {
-    fc.assert(
+  it("ignores the order of keys at any depth", async () => {
+    await fc.assert(
       fc.property(object, (value) => {
         const reversed = encode(withReversedKeys(value));
 
@@ -57,8 +57,8 @@ describe("function/protobuf/quick-compare", () => {
     );
   });
 
-  it("agrees with deep equality on standard encodings", () => {
-    fc.assert(
+  it("agrees with deep equality on standard encodings", async () => {
+    await fc.assert(
       fc.property(object, object, (a, b) => {
         expect(compare(encode(a), encode(b))).toBe(
           isDeepStrictEqual(a, b) ? "same" : "different",
@@ -67,8 +67,8 @@ describe("function/protobuf/quick-compare", () => {
     );
   });
 
-  it("reports a corrupted encoding as equal only if it decodes to the same value", () => {
-    fc.assert(
+  it("reports a corrupted encoding as equal only if it decodes to the same value", async () => {
+    await fc.assert(
       fc.property(object, fc.nat(), fc.nat(255), (value, at, byte) => {
         const original = encode(value);
         const corrupted = encode(withReversedKeys(value));

@@ -1,7 +1,7 @@
 import { create, toBinary, type JsonObject } from "@bufbuild/protobuf";
 import { BinaryWriter, WireType } from "@bufbuild/protobuf/wire";
 import { StructSchema } from "@bufbuild/protobuf/wkt";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it, vi } from "vitest";
 
 import {
@@ -56,14 +56,14 @@ const varint = (field: number, number: number) =>
   new BinaryWriter().tag(field, WireType.Varint).uint64(number).finish();
 
 describe("function/protobuf/struct", () => {
-  it("decodes any Struct that the generated encoder wrote", () => {
+  it("decodes any Struct that the generated encoder wrote", async () => {
     const name = fc.string({ maxLength: 6 }).filter((s) => s !== "config");
     const json = fc.dictionary(
       name.filter((s) => s !== "__proto__"),
       fc.jsonValue({ maxDepth: 4, stringUnit: "grapheme" }),
       { maxKeys: 6 },
     );
-    fc.assert(
+    await fc.assert(
       fc.property(json, (object) => {
         const want = JSON.parse(JSON.stringify(object)) as JsonObject;
         if (JSON.stringify(want).includes("__proto__")) return;

@@ -1,5 +1,5 @@
 import { BinaryWriter, WireType } from "@bufbuild/protobuf/wire";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 
 import { FunctionError } from "../../../src/function/error.js";
@@ -108,8 +108,8 @@ function isWireMalformed(thrown: unknown): boolean {
 }
 
 describe("function/protobuf/wire", () => {
-  it("reads every field that an encoder wrote, in order", () => {
-    fc.assert(
+  it("reads every field that an encoder wrote, in order", async () => {
+    await fc.assert(
       fc.property(message, (fields) => {
         const bytes = write(fields).finish();
 
@@ -133,8 +133,8 @@ describe("function/protobuf/wire", () => {
     );
   });
 
-  it("reads a byte range like a standalone message", () => {
-    fc.assert(
+  it("reads a byte range like a standalone message", async () => {
+    await fc.assert(
       fc.property(
         message,
         fc.uint8Array({ maxLength: 9 }),
@@ -154,8 +154,8 @@ describe("function/protobuf/wire", () => {
     );
   });
 
-  it("reads a truncated message as fewer fields, or refuses it", () => {
-    fc.assert(
+  it("reads a truncated message as fewer fields, or refuses it", async () => {
+    await fc.assert(
       fc.property(message, (fields) => {
         const bytes = write(fields).finish();
         const whole = readAll(bytes);
@@ -173,8 +173,8 @@ describe("function/protobuf/wire", () => {
     );
   });
 
-  it("throws only wire-malformed for arbitrary bytes", () => {
-    fc.assert(
+  it("throws only wire-malformed for arbitrary bytes", async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 200 }), (bytes) => {
         try {
           readAll(bytes);
@@ -282,8 +282,8 @@ describe("function/protobuf/wire", () => {
     expect(() => readAll(bytes.subarray(0, -1))).toThrow("is truncated");
   });
 
-  it("lists the values of one field", () => {
-    fc.assert(
+  it("lists the values of one field", async () => {
+    await fc.assert(
       fc.property(message, fc.integer({ min: 1, max: 5 }), (fields, number) => {
         const bytes = write(fields).finish();
         const whole = { start: 0, end: bytes.length };
@@ -320,8 +320,8 @@ describe("function/protobuf/wire", () => {
     );
   });
 
-  it("encodes fields exactly as protobuf-es does", () => {
-    fc.assert(
+  it("encodes fields exactly as protobuf-es does", async () => {
+    await fc.assert(
       fc.property(
         fieldNumber,
         fc.uint8Array({ maxLength: 20_000 }),
@@ -335,7 +335,7 @@ describe("function/protobuf/wire", () => {
         },
       ),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fieldNumber, fc.maxSafeNat(), (number, value) => {
         const want = new BinaryWriter()
           .tag(number, WireType.Varint)

@@ -1,5 +1,5 @@
 import type { JsonObject, JsonValue } from "@bufbuild/protobuf";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 
 import { redactSecrets } from "../../../src/function/recording/redact.js";
@@ -312,11 +312,11 @@ describe("function/recording/redact", () => {
     .string({ unit: "grapheme", maxLength: 20 })
     .map((text) => `hunter2-${text}-${text.length}`);
 
-  it("leaves no Secret value in any string or key, wherever the Secret is", () => {
-    fc.assert(
+  it("leaves no Secret value in any string or key, wherever the Secret is", async () => {
+    await fc.assert(
       fc.property(
         fc.array(word, { minLength: 1, maxLength: 4 }),
-        fc.infiniteStream(fc.nat()),
+        fc.iterator(fc.nat(), { minLength: Infinity }),
         fc.jsonValue({ maxDepth: 5 }),
         fc.jsonValue({ maxDepth: 5 }),
         (values, choices, tree, other) => {

@@ -1,5 +1,5 @@
 import type { JsonObject } from "@bufbuild/protobuf";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 
 import {
@@ -240,11 +240,11 @@ describe("redaction of a secret's copies", () => {
     expect(redact(JSON.stringify(secret), {})).not.toContain("hunter2");
   });
 
-  it("redacts a copy with any percent-encoding and line wrapping, without changing the surrounding text", () => {
+  it("redacts a copy with any percent-encoding and line wrapping, without changing the surrounding text", async () => {
     const percent = (text: string) =>
       Buffer.from(text).toString("hex").replace(/../gu, "%$&");
     const character = fc.constantFrom(..."aZ09!$&+/:=?@~ü€😀");
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.array(
           fc.tuple(character, fc.boolean(), fc.constantFrom("", " ", "\n  ")),

@@ -1,5 +1,5 @@
 import type { JsonObject, JsonValue } from "@bufbuild/protobuf";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 
 import {
@@ -97,9 +97,9 @@ function nested(
 }
 
 describe("function/composite", () => {
-  it("looks up the same values as a protobuf decoder, for any request encoding", () => {
+  it("looks up the same values as a protobuf decoder, for any request encoding", async () => {
     let hits = 0;
-    fc.assert(
+    await fc.assert(
       fc.property(
         anyRequest,
         fc.array(anyPath, { maxLength: 10 }),

@@ -1,5 +1,5 @@
 import { fromBinary } from "@bufbuild/protobuf";
-import fc, { type Arbitrary } from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it, vi } from "vitest";
 
 import {
@@ -59,7 +59,7 @@ const anyValue = shuffled(some(anyCredentialData, 2), strayInData).map(
 );
 
 /** A map entry with `stray` fields among its keys and values, and a one- or two-byte tag. */
-function anyEntry(stray: Arbitrary<Part>): Arbitrary<CredentialField> {
+function anyEntry(stray: fc.Arbitrary<Part>): fc.Arbitrary<CredentialField> {
   return fc
     .tuple(
       fc.oneof(
@@ -95,7 +95,7 @@ function withPaddedTag(field: Uint8Array): Uint8Array {
 }
 
 /** Malformed fields that a conforming decoder skips, but a lax one might read as a credential. */
-const anyMalformedField: Arbitrary<CredentialField> = fc
+const anyMalformedField: fc.Arbitrary<CredentialField> = fc
   .oneof(
     mistyped(7),
     fc.constantFrom(
@@ -112,7 +112,7 @@ const anyMalformedField: Arbitrary<CredentialField> = fc
     names: null,
   }));
 
-const anyOtherField: Arbitrary<Part> = fc.oneof(
+const anyOtherField: fc.Arbitrary<Part> = fc.oneof(
   unknownField,
   fc.constantFrom(
     part(requestBytes({ meta: { tag: "t" } })),
@@ -137,7 +137,9 @@ interface AnyRequest {
 }
 
 /** Requests in which every credential has a unique secret. */
-function anyRequest(field: Arbitrary<CredentialField>): Arbitrary<AnyRequest> {
+function anyRequest(
+  field: fc.Arbitrary<CredentialField>,
+): fc.Arbitrary<AnyRequest> {
   const other = anyOtherField.map((other) => ({
     part: other,
     names: undefined,
@@ -186,12 +188,12 @@ function includes(bytes: Uint8Array, what: string): boolean {
 
 describe("function/credentials", () => {
   describe("withholdCredentials", () => {
-    it("removes every byte of ungranted credentials and keeps all other bytes in order", () => {
+    it("removes every byte of ungranted credentials and keeps all other bytes in order", async () => {
       const field = fc.oneof(
         { weight: 5, arbitrary: anyEntry(unknownField) },
         { weight: 1, arbitrary: anyMalformedField },
       );
-      fc.assert(
+      await fc.assert(
         fc.property(
           anyRequest(field),
           fc.subarray(names),
@@ -221,8 +223,8 @@ describe("function/credentials", () => {
       );
     });
 
-    it("decodes to the same request with only the granted credentials", () => {
-      fc.assert(
+    it("decodes to the same request with only the granted credentials", async () => {
+      await fc.assert(
         fc.property(
           anyRequest(anyEntry(unknownField)),
           fc.subarray(names),
@@ -253,8 +255,8 @@ describe("function/credentials", () => {
       );
     });
 
-    it("forwards no ungranted credential from a truncated request", () => {
-      fc.assert(
+    it("forwards no ungranted credential from a truncated request", async () => {
+      await fc.assert(
         fc.property(
           anyRequest(fc.oneof(anyEntry(unknownField), anyMalformedField)),
           fc.subarray(names),
@@ -482,10 +484,10 @@ describe("function/credentials", () => {
   });
 
   describe("readCredentials", () => {
-    it("reads the same data as a protobuf decoder, for any request encoding", () => {
+    it("reads the same data as a protobuf decoder, for any request encoding", async () => {
       const stray = fc.oneof(unknownField, mistyped(1), mistyped(2));
       let found = 0;
-      fc.assert(
+      await fc.assert(
         fc.property(
           anyRequest(anyEntry(stray)),
           fc.subarray(names),

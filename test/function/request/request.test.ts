@@ -1,5 +1,5 @@
 import type { JsonObject, JsonValue } from "@bufbuild/protobuf";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it, vi } from "vitest";
 
 import { maxPieces, bytesField } from "../../../src/function/protobuf/wire.js";
@@ -195,7 +195,7 @@ describe("function/request", () => {
     );
   });
 
-  it("locates exactly the fields that the host needs, in order", () => {
+  it("locates exactly the fields that the host needs, in order", async () => {
     const numbers = {
       observed: 2,
       desired: 3,
@@ -217,7 +217,7 @@ describe("function/request", () => {
         .map(({ wire }) => ({ number: 0, value: wire })),
       mistyped(7).map(({ wire }) => ({ number: 7, value: wire })),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(field), (fields) => {
         const bytes = concat(...fields.map(({ value }) => value));
 
@@ -273,7 +273,7 @@ describe("function/request", () => {
   });
 
   describe("readConfig", () => {
-    it("reads the same config as a protobuf decoder, for any Input encoding", () => {
+    it("reads the same config as a protobuf decoder, for any Input encoding", async () => {
       const config = structFields.map((parts) =>
         message(1, [text(1, "config"), message(2, [message(5, parts)])]),
       );
@@ -290,7 +290,7 @@ describe("function/request", () => {
         some(unknownField),
       ).map(join);
       let found = 0;
-      fc.assert(
+      await fc.assert(
         fc.property(request, ({ wire, typed }) => {
           const decoded = decodePlain(typed).input;
           const want = decoded === undefined ? {} : jsonOf(decoded);

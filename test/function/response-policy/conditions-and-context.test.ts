@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 
 import { readConditions } from "../../../src/function/response-policy/conditions.js";
@@ -113,7 +113,7 @@ describe("function/response-policy setCondition", () => {
     expect(await refusalOf({ composition: none, ...exchange })).toBe(want);
   });
 
-  it("reads conditions as a protobuf decoder does, however they are encoded", () => {
+  it("reads conditions as a protobuf decoder does, however they are encoded", async () => {
     const field = fc.oneof(
       fc
         .constantFrom("", "A", "ü")
@@ -130,7 +130,7 @@ describe("function/response-policy setCondition", () => {
       .array(field)
       .map((fields) => bytesField(6, concat(...fields)));
 
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(condition), (encoded) => {
         const bytes = concat(...encoded);
 

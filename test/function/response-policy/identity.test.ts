@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 
 import { resourceKindOf } from "../../../src/admission/index.js";
@@ -320,7 +320,7 @@ describe("function/response-policy object identity", () => {
     expect(await refusalOf({ composition, response })).toBe("");
   });
 
-  it("reads an object's identifying fields as a protobuf decoder does, in any encoding", () => {
+  it("reads an object's identifying fields as a protobuf decoder does, in any encoding", async () => {
     const text = (field: number, value: string) =>
       bytesField(field, Buffer.from(value));
     const struct = (keys: string[], value: fc.Arbitrary<Uint8Array>) =>
@@ -364,7 +364,7 @@ describe("function/response-policy object identity", () => {
 
     const reader = new HeaderReader();
 
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(body, { maxLength: 2 }), (pieces) => {
         const whole = concat(...pieces);
         const rules = { subject: "a", maxDepth: 10, maxValues: 1_000 };

@@ -1,7 +1,7 @@
 import { isDeepStrictEqual } from "node:util";
 
 import { BinaryWriter, WireType } from "@bufbuild/protobuf/wire";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 
 import type {
@@ -173,7 +173,9 @@ const anyResources = fc.dictionary(
 );
 
 /** A stream of encoding choices; 0.5 selects the standard encoding. */
-const random = fc.infiniteStream(fc.double({ min: 0, max: 1, noNaN: true }));
+const random = fc.iterator(fc.double({ min: 0, max: 1, noNaN: true }), {
+  minLength: Infinity,
+});
 const randomFrom = (choices: Iterator<number>): Random => {
   return () => Number(choices.next().value);
 };
@@ -181,23 +183,18 @@ const randomFrom = (choices: Iterator<number>): Random => {
 describe("function/response-policy with arbitrary desired states", () => {
   it("finds no change when only the encoding differs", async () => {
     await fc.assert(
-      fc.asyncProperty(
-        anyResources,
-        random,
-        random,
-        async (resources, a, b) => {
-          const before = state(resources, randomFrom(a));
-          const after = state(resources, randomFrom(b));
+      fc.property(anyResources, random, random, async (resources, a, b) => {
+        const before = state(resources, randomFrom(a));
+        const after = state(resources, randomFrom(b));
 
-          expect(await changes(before, after)).toEqual([]);
-        },
-      ),
+        expect(await changes(before, after)).toEqual([]);
+      }),
     );
   });
 
   it("finds exactly the resources whose values differ", async () => {
     await fc.assert(
-      fc.asyncProperty(
+      fc.property(
         anyResources,
         anyResources,
         random,
@@ -231,7 +228,7 @@ describe("function/response-policy with arbitrary desired states", () => {
     const composed = (body: Uint8Array) =>
       bytesField(2, concat(text(1, "x"), bytesField(2, bytesField(1, body))));
     await fc.assert(
-      fc.asyncProperty(structFields, structFields, random, async (...given) => {
+      fc.property(structFields, structFields, random, async (...given) => {
         const [one, other, choices] = given;
         const a = join(one).wire;
         let b = join(other).wire;

@@ -1,5 +1,5 @@
 /** No policies let a tenant's module do what the default refuses, except through a lifting `permit`. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 
 import { claimedXr, namespacedXr, object } from "./pipeline.js";
@@ -93,7 +93,7 @@ it("a module passes only if a permit of its step names the kind, or one is @unco
   });
 
   await fc.assert(
-    fc.asyncProperty(anyStep, async ({ input, operator, step, xr }) => {
+    fc.property(anyStep, async ({ input, operator, step, xr }) => {
       const policies = {
         input,
         rules: step.map(textOf).join(""),

@@ -1,6 +1,6 @@
 import { createRegistry, equals, fromBinary } from "@bufbuild/protobuf";
 import { BinaryWriter, WireType } from "@bufbuild/protobuf/wire";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 
 import { scanRequest } from "../../../src/function/request/request.js";
@@ -423,7 +423,7 @@ describe("function/response", () => {
       some(unknownField),
     ).map((parts) => join(parts).wire);
 
-    it("decodes to the request's desired state and context", () => {
+    it("decodes to the request's desired state and context", async () => {
       const options = {
         registry: createRegistry(file_run_function),
         unknown: true,
@@ -432,7 +432,7 @@ describe("function/response", () => {
         a === undefined || b === undefined
           ? a === b
           : equals(StateSchema, a, b, options);
-      fc.assert(
+      await fc.assert(
         fc.property(anyRequest, (bytes) => {
           const response = decode(
             skippedResponse(scanRequest(bytes), 90_000_000_000n),
@@ -453,8 +453,8 @@ describe("function/response", () => {
       );
     });
 
-    it("keeps desired state and context byte for byte", () => {
-      fc.assert(
+    it("keeps desired state and context byte for byte", async () => {
+      await fc.assert(
         fc.property(anyRequest, (bytes) => {
           const response = skippedResponse(scanRequest(bytes), 0n);
 
@@ -583,7 +583,7 @@ describe("function/response", () => {
 });
 
 describe("function/response findFatalResult", () => {
-  it("finds the same first fatal result as a protobuf decoder", () => {
+  it("finds the same first fatal result as a protobuf decoder", async () => {
     const severity = fc.constantFrom(0, 1, 1, 2, 3, 129);
     const fatalText = fc.constantFrom("", "no quota", "ü");
     const result = shuffled(
@@ -602,7 +602,7 @@ describe("function/response findFatalResult", () => {
       some(fc.oneof(unknownField, mistyped(3)), 1),
     ).map(join);
 
-    fc.assert(
+    await fc.assert(
       fc.property(response, ({ wire, typed }) => {
         const first = decode(typed).results.find(
           (each) => each.severity === Severity.FATAL,

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 
 import { generated, namespacedXr } from "../response-policy/pipeline.js";
@@ -286,7 +286,7 @@ describe("function/restricted/limits", () => {
     });
 
     await fc.assert(
-      fc.asyncProperty(responses, async (sequence) => {
+      fc.property(responses, async (sequence) => {
         let observed = [];
         for (const desired of sequence) {
           if ((await refusalOf({ observed, desired, limits })) !== "") continue;

@@ -1,6 +1,6 @@
 import { fromBinary, toBinary } from "@bufbuild/protobuf";
 import { StructSchema } from "@bufbuild/protobuf/wkt";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 
 import { encodeStruct } from "../../../src/function/protobuf/encode-struct.js";
@@ -218,7 +218,7 @@ describe("function/restricted response", () => {
 describe("function/protobuf/encode-struct", () => {
   const rules = { subject: "a Struct", maxDepth: 100, maxValues: 100_000 };
 
-  it("round-trips any JSON object, and matches the generated encoder's bytes", () => {
+  it("round-trips any JSON object, and matches the generated encoder's bytes", async () => {
     const key = fc.oneof(
       fc.string({ unit: "grapheme" }),
       fc.constant("k".repeat(200)),
@@ -227,7 +227,7 @@ describe("function/protobuf/encode-struct", () => {
       fc.jsonValue({ stringUnit: "grapheme", maxDepth: 4 }),
       fc.constant("x".repeat(20_000)),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.dictionary(key, value), (object) => {
         const bytes = encodeStruct(object);
         const decoded = decodeStruct(

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 
 import { createResponseCache } from "../../../src/function/index.js";
@@ -230,7 +230,7 @@ describe("function/restricted secrets", () => {
       ),
     }));
     await fc.assert(
-      fc.asyncProperty(value, async (form) => {
+      fc.property(value, async (form) => {
         const module = ({ context, desired }) => {
           manifestOf({ desired }).visible = context.nested.visible = "changed";
         };

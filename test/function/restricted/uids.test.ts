@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 
 import { encodeStruct } from "../../../src/function/protobuf/encode-struct.js";
@@ -80,14 +80,14 @@ describe("function/restricted: UIDs", () => {
     expect(plain.seenBytes.includes(UID)).toBe(true);
   });
 
-  it("preserves every other field of any object", () => {
+  it("preserves every other field of any object", async () => {
     const key = fc.string().filter((name) => name !== "ownerReferences");
     const fields = fc.dictionary(key, fc.jsonValue({ maxDepth: 2 }));
     const partOf = (bytes) => ({
       bytes,
       pieces: [{ start: 0, end: bytes.length }],
     });
-    fc.assert(
+    await fc.assert(
       fc.property(fields, fields, (body, metadata) => {
         const part = partOf(
           encodeStruct({ ...body, metadata: { ...metadata, uid: UID } }),

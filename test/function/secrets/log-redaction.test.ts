@@ -2,7 +2,7 @@
 import { createHash } from "node:crypto";
 import { inspect } from "node:util";
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { stringify } from "yaml";
 
@@ -75,14 +75,14 @@ const PRINTERS = {
 describe("a secret that is printed as bytes", () => {
   it.each(Object.entries(PRINTERS))(
     "is redacted in %s, and other bytes are kept",
-    (_name, print) => {
+    async (_name, print) => {
       const text = fc
         .string({ unit: "grapheme", minLength: 8, maxLength: 150 })
         .map((one) => `a${one}z`);
       const binary = fc.uint8Array({ minLength: 10, maxLength: 150 });
       const other = print(Buffer.from("nothing secret here"));
 
-      fc.assert(
+      await fc.assert(
         fc.property(fc.oneof(text, binary), (value) => {
           fc.pre(Buffer.from(value).toString().trim().length >= 8);
           const redact = redactorOf(withDetails({ value }));
@@ -290,14 +290,14 @@ describe("a generated password in a setting", () => {
     ],
   };
 
-  it.each(Object.keys(FORMATS))("is redacted whole, from %s", (name) => {
+  it.each(Object.keys(FORMATS))("is redacted whole, from %s", async (name) => {
     const [format, reserved] = FORMATS[name];
     const characters = [..."aB3!\"#$&'()*+,-./:;<=>?@[\\]^_`{|}~"].filter(
       (one) => !reserved.includes(one),
     );
     const unit = fc.constantFrom(...characters);
 
-    fc.assert(
+    await fc.assert(
       fc.property(fc.string({ unit, minLength: 24, maxLength: 32 }), (one) => {
         const redact = redactorOf(withSecrets({ settings: format(one) }));
 

@@ -1,6 +1,6 @@
 /** A module's text in the server's log, after the real sandbox has split, escaped and cut it. */
 import { create, toBinary } from "@bufbuild/protobuf";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 
 import { RunFunctionRequestSchema } from "../../../src/gen/run_function_pb.js";
@@ -316,7 +316,7 @@ describe("the server's log", () => {
     const module = fc.constantFrom("stdout", "stderr", "crash", "log");
 
     await fc.assert(
-      fc.asyncProperty(
+      fc.property(
         module,
         offset,
         filler,

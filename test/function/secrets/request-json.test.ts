@@ -1,5 +1,5 @@
 import { create, fromBinary, toBinary, toJson } from "@bufbuild/protobuf";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 
 import {
@@ -52,7 +52,7 @@ describe("function/secrets/request-json", () => {
     );
   });
 
-  it("finds the same secrets on the wire as in the decoded request", () => {
+  it("finds the same secrets on the wire as in the decoded request", async () => {
     const embedded = JSON.stringify({ kind: "Secret", data: { a: "YQ==" } });
     const { object } = fc.letrec((tie) => ({
       value: fc.oneof(
@@ -88,7 +88,7 @@ describe("function/secrets/request-json", () => {
       return secrets;
     };
 
-    fc.assert(
+    await fc.assert(
       fc.property(object, object, (context, observed) => {
         const bytes = toBinary(
           RunFunctionRequestSchema,

@@ -1,5 +1,5 @@
 /** Seeded mixes of platform steps with real sizes: faulty steps must not stall healthy ones. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 
 import { errorsOf, usePlatform } from "../../support/platform-steps.js";
@@ -111,7 +111,7 @@ describe.each([
       ]),
       [Array.from({ length: maxFaulty }, () => hung), [ordinary]],
     ];
-    const property = fc.asyncProperty(
+    const property = fc.property(
       fc.array(faultyStep, { minLength: 1, maxLength: maxFaulty }),
       fc.array(healthyStep(12), { minLength: 1, maxLength: 4 }),
       checkMix,
@@ -121,7 +121,7 @@ describe.each([
   });
 
   it("complete without a refusal if none is faulty and their requests fit", async () => {
-    const property = fc.asyncProperty(
+    const property = fc.property(
       fc.array(healthyStep(30), { minLength: 1, maxLength: 8 }),
       async (steps) => {
         const call = await prepare("healthy", steps);

@@ -2,7 +2,7 @@
  * Generates setups and commands. Independent events would rarely line up as an outage, a refusal and
  * another outage, so most commands are episodes: outlines whose events are random and may be missing.
  */
-import fc from "fast-check";
+import * as fc from "fast-check";
 
 import { type Event, eventsOf } from "./events.js";
 import type { Simulation } from "./simulation.js";

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { parseHttpUrl } from "../../../src/loader/reference/http-url.js";
 import { embeddedIpv4 } from "./messages.js";
@@ -270,7 +270,7 @@ describe("loader/reference/http-url", () => {
     });
   });
 
-  it("is idempotent: a canonical URL parses to itself", () => {
+  it("is idempotent: a canonical URL parses to itself", async () => {
     const segment = fc.oneof(
       fc.webSegment(),
       fc.constantFrom(
@@ -303,7 +303,7 @@ describe("loader/reference/http-url", () => {
           `${scheme}${host}${port}/${path.join("/")}${query === null ? "" : `?${query}`}`,
       );
 
-    fc.assert(
+    await fc.assert(
       fc.property(text, (any) => {
         const once = parseHttpUrl(any);
         fc.pre(once.kind === "ok");
@@ -321,7 +321,7 @@ describe("loader/reference/http-url", () => {
     );
   });
 
-  it("never throws, and returns a short single-line error for any invalid input", () => {
+  it("never throws, and returns a short single-line error for any invalid input", async () => {
     const text = fc
       .tuple(
         fc.constantFrom("", "https://", "https://h.test/", "http://h.test:"),
@@ -329,7 +329,7 @@ describe("loader/reference/http-url", () => {
       )
       .map((parts) => parts.join(""));
 
-    fc.assert(
+    await fc.assert(
       fc.property(text, (any) => {
         const result = parseHttpUrl(any);
 

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { parseReference } from "../../../src/loader/reference/reference.js";
 import { createIsPlainHttp } from "../../../src/loader/reference/registry-scheme.js";
@@ -579,7 +579,7 @@ describe("loader/reference/reference", () => {
     }
   });
 
-  it("is idempotent: a canonical reference parses to itself", () => {
+  it("is idempotent: a canonical reference parses to itself", async () => {
     const host = fc.oneof(
       fc.domain(),
       fc.ipV4(),
@@ -607,7 +607,7 @@ describe("loader/reference/reference", () => {
       return result.kind === "ok" ? result.value : undefined;
     };
 
-    fc.assert(
+    await fc.assert(
       fc.property(text, (any) => {
         const once = read(any);
         fc.pre(once !== undefined);
@@ -629,7 +629,7 @@ describe("loader/reference/reference", () => {
     );
   });
 
-  it("never throws, and returns a short single-line error for any invalid input", () => {
+  it("never throws, and returns a short single-line error for any invalid input", async () => {
     const text = fc
       .tuple(
         fc.constantFrom("", "ghcr.io/", "ghcr.io:", "ghcr.io/x:", "ghcr.io/x@"),
@@ -637,7 +637,7 @@ describe("loader/reference/reference", () => {
       )
       .map((parts) => parts.join(""));
 
-    fc.assert(
+    await fc.assert(
       fc.property(text, (any) => {
         const result = parseReference(any);
 

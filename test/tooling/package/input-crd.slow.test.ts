@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { isAlias, isNode, parseDocument, visit } from "yaml";
 import {
@@ -196,10 +196,10 @@ describe(FILE, () => {
     },
   ])(
     "the CRD agrees with the runtime on generated values of $field",
-    (property) => {
+    async (property) => {
       const seen = new Set<string>();
 
-      fc.assert(
+      await fc.assert(
         fc.property(textOfParts(property), (text) => {
           const row = { name: text, fields: property.fieldsWith(text) };
           const verdict = kindOf(byRuntime("v1", row));
@@ -234,10 +234,10 @@ describe(FILE, () => {
     },
   ])(
     "the CRD admits every $field value that the runtime admits",
-    (property) => {
+    async (property) => {
       const seen = new Set<string>();
 
-      fc.assert(
+      await fc.assert(
         fc.property(textOfParts(property), (text) => {
           const fields = property.fieldsWith(text);
           const row = { name: text, fields, allowUnpinnedTags: true };

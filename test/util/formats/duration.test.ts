@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { parseGoDuration } from "../../../src/admission/index.js";
 
@@ -85,10 +85,10 @@ describe("util/formats/duration", () => {
     expect(message).toContain(`is not a Go duration such as 5s: ${want}`);
   });
 
-  it("round-trips any duration formatted with integer units", () => {
+  it("round-trips any duration formatted with integer units", async () => {
     const nanos = fc.bigInt({ min: -(1n << 63n), max: (1n << 63n) - 1n });
 
-    fc.assert(
+    await fc.assert(
       fc.property(nanos, (want) => {
         const size = want < 0n ? -want : want;
         const text = [
@@ -104,8 +104,8 @@ describe("util/formats/duration", () => {
     );
   });
 
-  it("round-trips seconds formatted with nine decimals, as Go prints them", () => {
-    fc.assert(
+  it("round-trips seconds formatted with nine decimals, as Go prints them", async () => {
+    await fc.assert(
       fc.property(fc.bigInt({ min: 0n, max: (1n << 63n) - 1n }), (want) => {
         const decimals = String(want % SECOND).padStart(9, "0");
 

@@ -1,6 +1,6 @@
 import { createPublicKey, generateKeyPairSync } from "node:crypto";
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 
 import { isCommentedOut, readPem } from "../../../src/util/formats/pem.js";
@@ -76,13 +76,13 @@ describe("util/formats/pem", () => {
     (text) => expect(isCommentedOut(text)).toBe(false),
   );
 
-  it("finds exactly the uncommented blocks among arbitrary comments", () => {
+  it("finds exactly the uncommented blocks among arbitrary comments", async () => {
     const entry = fc.record({
       pem: fc.constantFrom(A, B),
       prefix: fc.constantFrom("", " ", "\t", "#", " # ", "//"),
       comment: fc.oneof(fc.string(), fc.constant("-----BEGIN X")),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(entry), (entries) => {
         const parts = entries.map(
           ({ comment, pem, prefix }) => `#${comment}\n${prefixed(pem, prefix)}`,

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { parseQuantity } from "../../../src/admission/index.js";
 
@@ -95,7 +95,7 @@ describe("util/formats/quantity", () => {
     expect(message).toMatch(/^[^\n]{1,400}$/);
   });
 
-  it("agrees with exact rational arithmetic", () => {
+  it("agrees with exact rational arithmetic", async () => {
     const scales = new Map<string, readonly [bigint, bigint]>([
       ["", [1n, 1n]],
       ["n", [1n, 10n ** 9n]],
@@ -119,7 +119,7 @@ describe("util/formats/quantity", () => {
     ]);
     const digits = fc.stringMatching(/^[0-9]{1,25}$/);
 
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.constantFrom("", "+", "-"),
         digits,
@@ -145,8 +145,8 @@ describe("util/formats/quantity", () => {
     );
   });
 
-  it("never throws, and returns a short single-line error for any invalid input", () => {
-    fc.assert(
+  it("never throws, and returns a short single-line error for any invalid input", async () => {
+    await fc.assert(
       fc.property(fc.string({ unit: "binary", maxLength: 200 }), (text) => {
         const result = parseQuantity(text);
 

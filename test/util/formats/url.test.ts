@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it, onTestFinished, vi } from "vitest";
 
 import { parseUrl } from "../../../src/util/formats/url.js";
@@ -65,7 +65,7 @@ describe("util/formats/url", () => {
     expect(parseUrl(text, BASE)?.href).toBe(new URL(text).href);
   });
 
-  it("never returns a long domain name, and otherwise parses like URL.parse", () => {
+  it("never returns a long domain name, and otherwise parses like URL.parse", async () => {
     const unit = fc.constantFrom(
       "http:",
       "ftp:",
@@ -85,7 +85,7 @@ describe("util/formats/url", () => {
       LONG,
     );
 
-    fc.assert(
+    await fc.assert(
       fc.property(fc.string({ unit }), (text) => {
         const url = parseUrl(text, BASE);
         if (!text.includes(LONG))

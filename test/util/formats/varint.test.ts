@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 
 import {
@@ -18,8 +18,8 @@ describe("util/formats/varint", () => {
     expect(encodeVarint(150)).toEqual([0x96, 0x01]);
   });
 
-  it("round-trips safe integers and stops after the last byte", () => {
-    fc.assert(
+  it("round-trips safe integers and stops after the last byte", async () => {
+    await fc.assert(
       fc.property(fc.maxSafeNat(), (value) => {
         const bytes = encodeVarint(value);
 
@@ -28,8 +28,8 @@ describe("util/formats/varint", () => {
     );
   });
 
-  it("never reads past the end of the range or the buffer", () => {
-    fc.assert(
+  it("never reads past the end of the range or the buffer", async () => {
+    await fc.assert(
       fc.property(fc.maxSafeNat(), (value) => {
         const bytes = encodeVarint(value);
         const want = { value: VARINT_TRUNCATED, at: bytes.length - 1 };

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import ipaddr from "ipaddr.js";
 import { beforeAll, describe, expect, it } from "vitest";
 
@@ -130,7 +130,7 @@ describe("admission/cedar/dial-address", () => {
     });
   });
 
-  it("matches the same addresses as Cedar's own evaluation", () => {
+  it("matches the same addresses as Cedar's own evaluation", async () => {
     const v4 = fc.ipV4();
     const cidr4 = fc
       .tuple(v4, fc.integer({ min: 0, max: 32 }))
@@ -161,7 +161,7 @@ describe("admission/cedar/dial-address", () => {
         "::2",
       ),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.array(test, { minLength: 1, maxLength: 4 }),
         address,

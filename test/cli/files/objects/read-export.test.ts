@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { stringify } from "yaml";
 
@@ -145,16 +145,16 @@ const editedExport = fc
 const MIB = 1024 * 1024;
 
 describe("cli/files/read-export", () => {
-  it("reads a valid export in parts, with the result of a whole parse", () => {
-    fc.assert(
+  it("reads a valid export in parts, with the result of a whole parse", async () => {
+    await fc.assert(
       fc.property(validExport, (text) => {
         expect(readSplit(text)).toEqual(readWhole(text));
       }),
     );
   });
 
-  it("has the result or error of a whole parse for any edited export", () => {
-    fc.assert(
+  it("has the result or error of a whole parse for any edited export", async () => {
+    await fc.assert(
       fc.property(editedExport, (text) => {
         expect(outcome(read, text)).toEqual(outcome(readWhole, text));
       }),

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 
 import { splitJsonStream } from "../../../../src/cli/files/yaml/json-stream.js";
@@ -12,11 +12,11 @@ describe("cli/files/json-stream", () => {
     ]);
   });
 
-  it("splits at JSON value boundaries, whatever the strings contain", () => {
+  it("splits at JSON value boundaries, whatever the strings contain", async () => {
     const objects = fc.array(fc.dictionary(fc.string(), fc.jsonValue()), {
       minLength: 2,
     });
-    fc.assert(
+    await fc.assert(
       fc.property(
         objects,
         fc.constantFrom("", " ", "\n"),

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 
 import { writeYaml } from "../../../../src/cli/files/yaml/write-yaml.js";
@@ -45,9 +45,9 @@ const scalar = fc.oneof(
 describe.skipIf(missingTool("helm"))("printed YAML", () => {
   it("keeps its keys, values and types in Kubernetes' parser", async () => {
     const { numRuns = 100 } = fc.readConfigureGlobal();
-    const items = fc
-      .sample(fc.tuple(text, scalar), Math.min(100 * numRuns, 100_000))
-      .map(([key, value]) => ({ [key]: value }));
+    const items = (
+      await fc.sample(fc.tuple(text, scalar), Math.min(100 * numRuns, 100_000))
+    ).map(([key, value]) => ({ [key]: value }));
     const { run } = project({
       "Chart.yaml": { apiVersion: "v2", name: "c", version: "1.0.0" },
       "printed.yaml": writeYaml({ items }),

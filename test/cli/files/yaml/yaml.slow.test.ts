@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 
 import { FileError } from "../../../../src/cli/files/error.js";
@@ -130,9 +130,9 @@ describe("cli/files/yaml", () => {
     expect(values(text)).toHaveLength(50);
   });
 
-  it("parses any JSON object as JSON.parse does", () => {
+  it("parses any JSON object as JSON.parse does", async () => {
     const json = fc.dictionary(fc.string(), fc.jsonValue());
-    fc.assert(
+    await fc.assert(
       fc.property(json, fc.boolean(), (value, isPretty) => {
         const text = JSON.stringify(value, null, isPretty ? 2 : 0);
         fc.pre(!text.includes("__proto__"));
@@ -142,7 +142,7 @@ describe("cli/files/yaml", () => {
     );
   });
 
-  it("round-trips the output of writeYaml", () => {
+  it("round-trips the output of writeYaml", async () => {
     const text = fc.oneof(
       fc.string({ unit: "binary" }),
       fc.string({ unit: fc.constantFrom(...": -#~`?\n\r\u00a0\u3000\u200ba") }),
@@ -154,7 +154,7 @@ describe("cli/files/yaml", () => {
       text,
       fc.oneof(text, fc.integer(), fc.boolean(), fc.constant(null)),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(json, (value) => {
         fc.pre(!JSON.stringify(value).includes("__proto__"));
         const written = writeYaml(JSON.parse(JSON.stringify(value)) as never);

@@ -1,5 +1,5 @@
 /** The gate and `render` agree on generated pipelines and their edits. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { parseAllDocuments } from "yaml";
 
@@ -185,7 +185,7 @@ describe.skipIf(missingTool("go"))("the gate on generated pipelines", () => {
       const seen = new Set();
 
       await fc.assert(
-        fc.asyncProperty(
+        fc.property(
           pipeline,
           fc.array(edit, { minLength: 1, maxLength: 2 }),
           async (steps, edits) => {
@@ -273,7 +273,7 @@ describe.skipIf(missingTool("go"))("the gate on generated pipelines", () => {
       ];
 
       await fc.assert(
-        fc.asyncProperty(
+        fc.property(
           pipeline,
           fc.oneof(fc.constantFrom([], null), fc.tuple(edit)),
           fc.array(sharedEdit, { minLength: 1, maxLength: 2 }),
@@ -307,7 +307,7 @@ describe.skipIf(missingTool("go"))("the gate on generated pipelines", () => {
     "passes a pull request that changes nothing",
     async () => {
       await fc.assert(
-        fc.asyncProperty(pipeline, async (steps) => {
+        fc.property(pipeline, async (steps) => {
           const { code, stdout } = await review(steps, [], []);
 
           expect(code, stdout).toBe(0);

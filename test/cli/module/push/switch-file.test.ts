@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { stringify } from "yaml";
 
@@ -115,7 +115,7 @@ describe("switching a step", () => {
     expect(() => switched(START + steps)).toThrow("merge key");
   });
 
-  it("keeps any input, and the layout of JSON", () => {
+  it("keeps any input, and the layout of JSON", async () => {
     const value = fc.string({ unit: fc.constantFrom(..." \n#:-'\"{a0é") });
     const input = fc.option(
       fc.dictionary(
@@ -128,7 +128,7 @@ describe("switching a step", () => {
       ...TYPE,
       spec: { pipeline: [{ functionRef: { name }, input }, { step: "b" }] },
     });
-    fc.assert(
+    await fc.assert(
       fc.property(input, value, fc.constantFrom(2, 4), (own, env, indent) => {
         const json = (document) => JSON.stringify(document, null, indent);
         expect(switched(json(of("old", own)), { env })).toBe(

@@ -1,5 +1,5 @@
 import { gzipSync } from "node:zlib";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { LoaderError, refuse } from "../../../../src/loader/error.js";
 import { moduleInLayer } from "../../../../src/loader/oci/archives/tar-layer.js";
@@ -668,7 +668,7 @@ describe("loader/oci/archives/tar-layer", () => {
       );
 
     await fc.assert(
-      fc.asyncProperty(fc.oneof(changed, random), async (bytes) => {
+      fc.property(fc.oneof(changed, random), async (bytes) => {
         for (const layer of [bytes, gzipSync(bytes)]) {
           const result = await moduleOf(layer).catch(
             (thrown: unknown) => thrown,

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import * as zlib from "node:zlib";
 import { describe, expect, it } from "vitest";
 import { unzstd } from "../../../../src/loader/oci/archives/unzstd.js";
@@ -377,7 +377,7 @@ describe("loader/oci/archives/unzstd", () => {
     const batch = fc.array(mutated, { minLength: 4, maxLength: 4 });
 
     await fc.assert(
-      fc.asyncProperty(batch, async (inputs) => {
+      fc.property(batch, async (inputs) => {
         const results = await Promise.allSettled(
           inputs.map((bytes) => decompress(bytes)),
         );

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { LoaderError } from "../../../../src/loader/error.js";
 import { readImageManifest } from "../../../../src/loader/oci/images/image-manifest.js";
@@ -313,7 +313,7 @@ describe("loader/oci/images/image-manifest", () => {
     });
   });
 
-  it("throws only a LoaderError with a short one-line message for arbitrary bytes", () => {
+  it("throws only a LoaderError with a short one-line message for arbitrary bytes", async () => {
     const member = fc.constantFrom(
       "schemaVersion",
       "mediaType",
@@ -327,7 +327,7 @@ describe("loader/oci/images/image-manifest", () => {
       .dictionary(member, fc.oneof(fc.jsonValue(), fc.constantFrom(OCI_INDEX)))
       .map((changes) => json({ ...MANIFEST, ...changes }));
 
-    fc.assert(
+    await fc.assert(
       fc.property(fc.oneof(document, fc.uint8Array()), (bytes) => {
         try {
           readImageManifest(bytes, null);

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { parseStrictJson } from "../../../../src/loader/oci/images/strict-json.js";
 import { member } from "../../../../src/util/formats/json.js";
@@ -94,8 +94,8 @@ describe("loader/oci/images/strict-json", () => {
     expect(member({}, "a")).toBeNull();
   });
 
-  it("agrees with JSON.parse on valid input, and never throws", () => {
-    fc.assert(
+  it("agrees with JSON.parse on valid input, and never throws", async () => {
+    await fc.assert(
       fc.property(fc.json({ maxDepth: 5 }), (text) => {
         expect(parseStrictJson(Buffer.from(text))).toEqual({
           kind: "ok",
@@ -103,7 +103,7 @@ describe("loader/oci/images/strict-json", () => {
         });
       }),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.uint8Array(), (bytes) => {
         const result = parseStrictJson(bytes);
 

@@ -1,5 +1,5 @@
 /** The text report accounts for each changed field of the JSON report, whatever the fleet and release. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 
 import {
@@ -84,8 +84,8 @@ function parseLine(line) {
 }
 
 describe("the report of a generated fleet", () => {
-  it("has lines for each changed field, which count at least its XRs", () => {
-    fc.assert(
+  it("has lines for each changed field, which count at least its XRs", async () => {
+    await fc.assert(
       fc.property(
         fc.array(edit, { minLength: 1, maxLength: 6 }),
         fc.integer({ min: 11, max: 120 }),

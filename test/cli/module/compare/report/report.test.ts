@@ -1,7 +1,7 @@
 import { isDeepStrictEqual } from "node:util";
 
 import { create, type JsonObject } from "@bufbuild/protobuf";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 
 import { differencesOf } from "../../../../../src/cli/module/compare/diff/responses.js";
@@ -39,7 +39,7 @@ function report(
 }
 
 describe("cli/module/compare/report", () => {
-  it("finds a difference if and only if two values are unequal", () => {
+  it("finds a difference if and only if two values are unequal", async () => {
     const { value } = fc.letrec((tie) => ({
       value: fc.oneof(
         { maxDepth: 3 },
@@ -54,7 +54,7 @@ describe("cli/module/compare/report", () => {
     const context = value.map(
       (a) => JSON.parse(JSON.stringify({ a })) as JsonObject,
     );
-    fc.assert(
+    await fc.assert(
       fc.property(context, context, (a, b) => {
         expect(differencesOf({ context: a }, { context: b }).length === 0).toBe(
           isDeepStrictEqual(a, b),
