@@ -1,4 +1,4 @@
-import { Header } from "tar/header";
+import { Header } from "tar";
 
 import { XpkgError } from "./xpkg-error.mjs";
 

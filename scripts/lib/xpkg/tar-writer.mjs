@@ -1,7 +1,7 @@
 import { Buffer } from "node:buffer";
 import { posix } from "node:path";
 
-import { Header } from "tar/header";
+import { Header } from "tar";
 
 import { XpkgError } from "./xpkg-error.mjs";
 

@@ -55,7 +55,7 @@ export function wrapSocket(
     isClosing: false,
     hasGoaway: false,
   });
-  socket.on("data", (chunk) => {
+  socket.on("data", (chunk: Buffer) => {
     if (!(receive?.(chunk) ?? connection.push(chunk))) socket.pause();
   });
   socket.on("error", () => undefined);
