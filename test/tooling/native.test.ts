@@ -5,12 +5,12 @@ import { committedFiles, textOf } from "../support/committed-files.js";
 
 describe("tooling/native", () => {
   it.each(["wasmtime", "wasmtime-wasi", "wasmtime-wasi-http"])(
-    "locks %s at 48.0.11 or a later 48.x, which fixes a sandbox escape, a crash and a memory leak between runs",
+    "locks %s at 52.0.1 or a later 52.x, which fixes a sandbox escape and a crash",
     (crate) => {
       const versions = lockedVersions(crate);
 
       expect(versions).toHaveLength(1);
-      expect(satisfies(versions[0], "^48.0.11")).toBe(true);
+      expect(satisfies(versions[0], "^52.0.1")).toBe(true);
     },
   );
 

@@ -53,8 +53,9 @@ pub use precheck::{MAX_BODY_BYTES, ModuleKind, Precheck, precheck};
 pub use request_hash::{RequestHashes, hash_request};
 pub use run::{Report, RunOptions, SnapshotMiss};
 pub use sandbox::Sandbox;
+pub use sections::bytes_in;
 pub use snapshot::{
     Snapshot, SnapshotBounds, is_from_go, mark_if_go, prepare_for_snapshots, take_snapshot,
 };
-pub use source::{SourceError, read_module};
+pub use source::{SourceError, hex, read_module};
 pub use split::{SplitComponent, append_state, split_component};

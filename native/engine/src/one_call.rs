@@ -33,7 +33,7 @@ pub fn without_post_return(component: &[u8]) -> Option<Vec<u8>> {
             }
             | Payload::ComponentSection {
                 unchecked_range, ..
-            } => at = unchecked_range.end,
+            } => at = usize::try_from(unchecked_range.end).ok()?,
             Payload::End(_) => break,
             _ => {}
         }

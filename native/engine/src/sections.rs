@@ -1,5 +1,7 @@
 //! Reads the sections of a binary that is about to be rewritten.
 
+use std::ops::Range;
+
 use wasm_encoder::RawSection;
 use wasmparser::{
     Chunk, ComponentAlias, ComponentExternalKind, ComponentOuterAliasKind, Parser, Payload,
@@ -23,17 +25,23 @@ pub(crate) fn sections_of(wasm: &[u8]) -> Option<Vec<Payload<'_>>> {
             }
             | Payload::ComponentSection {
                 unchecked_range, ..
-            } => at = unchecked_range.end,
+            } => at = usize::try_from(unchecked_range.end).ok()?,
             _ => {}
         }
         sections.push(payload);
     }
 }
 
+/// The bytes of a range that the parser reports. `None` if it is out of bounds.
+#[must_use]
+pub fn bytes_in<'a>(wasm: &'a [u8], range: &Range<u64>) -> Option<&'a [u8]> {
+    wasm.get(usize::try_from(range.start).ok()?..usize::try_from(range.end).ok()?)
+}
+
 /// A section of `wasm`, to be copied unchanged.
 pub(crate) fn raw<'a>(wasm: &'a [u8], section: &Payload<'_>) -> Option<RawSection<'a>> {
     let (id, range) = section.as_section()?;
-    let data = wasm.get(range)?;
+    let data = bytes_in(wasm, &range)?;
     Some(RawSection { id, data })
 }
 

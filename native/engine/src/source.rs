@@ -55,7 +55,9 @@ pub fn read_module(path: &Path, digest: &str, size_bytes: u64) -> Result<Vec<u8>
     Ok(bytes)
 }
 
-fn hex(bytes: &[u8]) -> String {
+/// Encodes bytes as lower-case hex digits.
+#[must_use]
+pub fn hex(bytes: &[u8]) -> String {
     use std::fmt::Write as _;
 
     bytes.iter().fold(String::new(), |mut text, byte| {

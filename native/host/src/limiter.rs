@@ -83,7 +83,7 @@ impl HeldMemory {
             let total = used.checked_add(bytes)?;
             (total <= self.limit.min(left_by_host)).then_some(total)
         };
-        let taken = self.used.fetch_update(Relaxed, Relaxed, more);
+        let taken = self.used.try_update(Relaxed, Relaxed, more);
         if let Ok(used) = taken {
             self.peak.fetch_max(used + bytes, Relaxed);
         }

@@ -3,7 +3,7 @@
 use std::pin::Pin;
 use std::task::{Context, Poll};
 
-use wasmtime::{CallHook, CallHookHandler, Result, StoreContextMut};
+use wasmtime::{CallHook, CallHookHandler, Result, StoreHookState};
 
 use crate::state::RunState;
 
@@ -18,7 +18,7 @@ pub struct MemoryHook {
 impl CallHookHandler<RunState> for MemoryHook {
     fn handle_call_event<'hook, 'store, 'future>(
         &'hook self,
-        mut store: StoreContextMut<'store, RunState>,
+        mut store: StoreHookState<'store, RunState>,
         hook: CallHook,
     ) -> Pin<Box<dyn Future<Output = Result<()>> + Send + 'future>>
     where

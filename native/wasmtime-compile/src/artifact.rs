@@ -130,8 +130,7 @@ pub(crate) fn pack(artifact: &[u8], path: &Path) -> Result<Code, Refusal> {
 }
 
 fn name_of(hash: &[u8]) -> String {
-    let hex: String = hash.iter().map(|byte| format!("{byte:02x}")).collect();
-    format!("sha256:{hex}")
+    format!("sha256:{}", engine::hex(hash))
 }
 
 /// Writes what [`pack`] has packed to a new file, unless it has become anything else.

@@ -35,8 +35,8 @@ pub(crate) fn branch_hints(module: &[u8]) -> Option<Vec<u8>> {
 /// The previous call or control instruction, with its offset in the module.
 #[derive(Clone, Copy)]
 enum Previous {
-    If(usize),
-    BrIf(usize),
+    If(u64),
+    BrIf(u64),
     Call { is_cold: bool },
     Other,
 }

@@ -312,5 +312,5 @@ impl Writer {
 }
 
 fn hex_hash(bytes: &[u8]) -> String {
-    format!("{:x}", Sha256::digest(bytes))
+    engine::hex(&Sha256::digest(bytes))
 }

@@ -18,8 +18,11 @@
 //! The pass matches on structure alone, and assumes nothing about what produced the module. Wasmtime
 //! validates the result and adds epoch checks as for any module, so the sandbox does not depend on it.
 
+use engine::bytes_in;
 use rayon::prelude::*;
-use wasm_encoder::{BlockType as Block, Encode as _, InstructionSink, MemArg, SectionId};
+use wasm_encoder::{
+    BlockType as Block, Encode as _, InstructionSink, MemArg, MemArgTarget, SectionId,
+};
 use wasmparser::{BlockType, BrTable, FunctionBody, Operator, OperatorsReader, Parser, Payload};
 
 /// Wasmtime's limit.
@@ -34,8 +37,11 @@ pub(crate) fn thread_jumps(module: &[u8]) -> Option<Vec<u8>> {
     let mut has_pages = false;
     for payload in Parser::new(0).parse_all(module) {
         let payload = payload.ok()?;
-        if let Payload::CodeSectionStart { range, .. } = &payload {
-            code_section = previous_end..range.end;
+        if let Payload::CodeSectionStart {
+            unchecked_range, ..
+        } = &payload
+        {
+            code_section = previous_end..unchecked_range.end;
         }
         if let Payload::MemorySection(memories) = &payload {
             has_pages = memories.clone().into_iter().next()?.ok()?.initial > 0;
@@ -63,20 +69,20 @@ pub(crate) fn thread_jumps(module: &[u8]) -> Option<Vec<u8>> {
             .unwrap_or(original.as_bytes())
             .encode(&mut code);
     }
-    let mut output = module[..code_section.start].to_vec();
+    let mut output = bytes_in(module, &(0..code_section.start))?.to_vec();
     output.push(SectionId::Code.into());
     code.encode(&mut output);
-    output.extend_from_slice(module.get(code_section.end..)?);
+    output.extend_from_slice(module.get(usize::try_from(code_section.end).ok()?..)?);
     Some(output)
 }
 
 /// Positions are offsets in the module.
 struct Dispatcher {
     /// A function without jumps has no loop.
-    loop_at: Option<usize>,
+    loop_at: Option<u64>,
     blocks: u32,
     /// Of the `local.get`.
-    at: usize,
+    at: u64,
     selector: u32,
     /// The segment for each value of the selector. The last also applies to all larger values.
     table: Vec<u32>,
@@ -85,13 +91,14 @@ struct Dispatcher {
 fn rewrite(module: &[u8], body: &FunctionBody<'_>, has_pages: bool) -> Option<Vec<u8>> {
     let mut reader = body.get_operators_reader().ok()?;
     let dispatcher = read_dispatcher(&mut reader)?;
-    let mut output = module[body.range().start..dispatcher.at].to_vec();
+    let mut output = bytes_in(module, &(body.range().start..dispatcher.at))?.to_vec();
     if has_pages {
         // Cranelift then loads the memory's base address here, and not again in each segment.
         let byte = MemArg {
             offset: 0,
             align: 0,
-            memory_index: 0,
+            target: MemArgTarget::Memory(0),
+            ordering: None,
         };
         InstructionSink::new(&mut output)
             .i32_const(0)
@@ -111,17 +118,17 @@ fn rewrite(module: &[u8], body: &FunctionBody<'_>, has_pages: bool) -> Option<Ve
             needs_loop,
         } = read_jumps(&mut reader, &dispatcher)?;
         for Jump { start, end, label } in forward {
-            output.extend_from_slice(&module[copied_to..start]);
+            output.extend_from_slice(bytes_in(module, &(copied_to..start))?);
             InstructionSink::new(&mut output).br(label);
             copied_to = end;
         }
         if !needs_loop {
             let mut block = Vec::new();
             InstructionSink::new(&mut block).block(Block::Empty);
-            output[loop_at - body.range().start] = block[0];
+            output[usize::try_from(loop_at - body.range().start).ok()?] = block[0];
         }
     }
-    output.extend_from_slice(&module[copied_to..body.range().end]);
+    output.extend_from_slice(bytes_in(module, &(copied_to..body.range().end))?);
     (output.len() <= MAX_BODY_BYTES).then_some(output)
 }
 
@@ -157,8 +164,8 @@ fn read_dispatcher(reader: &mut OperatorsReader<'_>) -> Option<Dispatcher> {
 
 /// A `br` to the dispatcher, and the label that replaces its own.
 struct Jump {
-    start: usize,
-    end: usize,
+    start: u64,
+    end: u64,
     label: u32,
 }
 

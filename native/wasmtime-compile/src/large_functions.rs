@@ -2,6 +2,7 @@
 
 mod go_names;
 
+use engine::bytes_in;
 use serde::Serialize;
 use wasmparser::{KnownCustom, Name, NameSectionReader, Parser, Payload, TypeRef};
 
@@ -35,7 +36,7 @@ pub(crate) fn large_functions(bytes: &[u8]) -> Option<LargeFunctions> {
         match payload {
             Payload::ModuleSection {
                 unchecked_range, ..
-            } => (module, position) = (bytes.get(unchecked_range)?, 0),
+            } => (module, position) = (bytes_in(bytes, &unchecked_range)?, 0),
             Payload::CodeSectionEntry(body) => {
                 let size = body.as_bytes().len();
                 if size >= MIN_BYTES {

@@ -243,6 +243,9 @@ fn wiring_places(component: &[u8]) -> Vec<usize> {
         }
     }
     places
+        .into_iter()
+        .map(|at| usize::try_from(at).unwrap())
+        .collect()
 }
 
 #[test]

@@ -7,6 +7,8 @@ use wasmparser::{
     ComponentTypeRef, Encoding, ExternalKind, Instance, InstantiationArg, Parser, Payload,
 };
 
+use crate::sections::bytes_in;
+
 /// Arguments of one instance; the adapter has twenty.
 const MAX_ARGUMENTS: usize = 100;
 
@@ -87,8 +89,8 @@ impl<'a> Wiring<'a> {
                 Payload::ModuleSection {
                     unchecked_range, ..
                 } => {
-                    at = unchecked_range.end;
-                    wiring.modules.push(component.get(unchecked_range)?);
+                    at = usize::try_from(unchecked_range.end).ok()?;
+                    wiring.modules.push(bytes_in(component, &unchecked_range)?);
                 }
                 Payload::End(_) => return Some(wiring),
                 definitions => wiring.add(definitions)?,

@@ -22,7 +22,7 @@ use wasmparser::{
     Import, Instance, InstantiationArg, Payload, Validator, WasmFeatures,
 };
 
-use crate::sections::{raw, renumberable_sections_of, sections_of};
+use crate::sections::{bytes_in, raw, renumberable_sections_of, sections_of};
 use items::{Item, Kind, PerKind, next};
 use module::LinkedModule;
 
@@ -77,7 +77,9 @@ impl<'a> Linker<'a> {
         match section {
             Payload::ModuleSection {
                 unchecked_range, ..
-            } => self.modules.push(Some(component.get(unchecked_range)?)),
+            } => self
+                .modules
+                .push(Some(bytes_in(component, &unchecked_range)?)),
             Payload::InstanceSection(instances) => {
                 for instance in instances {
                     let exports = self.read_instance(instance.ok()?)?;

@@ -15,6 +15,7 @@ use wasmparser::{
 };
 
 use super::items::{Item, Kind, PerKind, next};
+use crate::sections::bytes_in;
 
 /// The linked module under construction.
 #[derive(Default)]
@@ -225,8 +226,11 @@ impl Renumbering<'_, '_> {
             Payload::ElementSection(all) => {
                 self.parse_element_section(&mut to.elements, all.clone())
             }
-            Payload::CodeSectionStart { range, .. } => {
-                let bytes = found(self.part.bytes.get(range.clone()))?;
+            Payload::CodeSectionStart {
+                unchecked_range: range,
+                ..
+            } => {
+                let bytes = found(bytes_in(self.part.bytes, range))?;
                 let bodies = CodeSectionReader::new(BinaryReader::new(bytes, range.start))?;
                 self.parse_code_section(&mut to.code, bodies)
             }

@@ -17,7 +17,7 @@ use wasm_encoder::{
 };
 use wasmparser::{Instance, Parser, Payload, TypeRef};
 
-use crate::sections::{raw, renumberable_sections_of};
+use crate::sections::{bytes_in, raw, renumberable_sections_of};
 
 pub use artifact::append_state;
 pub(crate) use artifact::read_state;
@@ -47,7 +47,7 @@ pub fn split_component(component: &[u8]) -> Option<SplitComponent> {
             unchecked_range, ..
         } = section
         {
-            let module = component.get(unchecked_range.clone())?;
+            let module = bytes_in(component, unchecked_range)?;
             // Several instances of a module must not share their state.
             let uses = instantiated.iter().filter(|&&index| index == modules.len());
             let is_single = uses.count() == 1;
@@ -75,7 +75,7 @@ pub fn split_component(component: &[u8]) -> Option<SplitComponent> {
             Payload::ModuleSection {
                 unchecked_range, ..
             } => {
-                let original = component.get(unchecked_range)?;
+                let original = bytes_in(component, &unchecked_range)?;
                 code.section(&RawSection {
                     id: ComponentSectionId::CoreModule.into(),
                     data: modules.next()?.as_deref().unwrap_or(original),
