@@ -114,6 +114,8 @@ export default defineConfig(
         "error",
         { ignoreArrowShorthand: true, ignoreVoidReturningFunctions: true },
       ],
+      // A signature states its types, also for a parameter with a default value.
+      "@typescript-eslint/no-unnecessary-type-annotations": "off",
       "@typescript-eslint/restrict-template-expressions": [
         "error",
         { allowNumber: true },
@@ -172,12 +174,6 @@ export default defineConfig(
           object: "Date",
           property: "now",
           message: "take a Clock (src/common/ports.ts) as an argument",
-        },
-        {
-          object: "URL",
-          property: "canParse",
-          message:
-            "use URL.parse: on Node 20, optimized calls of canParse reject Latin-1 characters",
         },
       ],
       "no-restricted-syntax": [

@@ -49,7 +49,7 @@ await build({
   splitting: true,
   format: "esm",
   platform: "node",
-  target: "node20.19",
+  target: "node26",
   // Cedar loads its WebAssembly file by path.
   external: ["@cedar-policy/cedar-wasm"],
   plugins: [protoReaders],

@@ -20,7 +20,6 @@ import { fileURLToPath, pathToFileURL } from "node:url";
 import convert from "ast-v8-to-istanbul";
 import { parseAstAsync } from "vitest/node";
 
-import { groupBy } from "../src/cli/common/group-by.js";
 import { root } from "../test/support/committed-files.js";
 
 interface ProcessCoverage {
@@ -139,7 +138,7 @@ function statementsOf(files: unknown): Statement[] {
 }
 
 function report(statements: readonly Statement[]): void {
-  const folders = groupBy(statements, ({ location }) =>
+  const folders = Map.groupBy(statements, ({ location }) =>
     location.split(/[/:]/u, 2).join("/"),
   );
   for (const [name, all] of [...folders, ["total", statements] as const]) {

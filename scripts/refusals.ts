@@ -68,7 +68,7 @@ const REACHED = join(copy, "reached");
 createCopy();
 // With one worker, each line of REACHED belongs to the test file that was named last.
 process.env["VITEST_MAX_WORKERS"] = "1";
-const runner = await createVitest("test", {
+const runner = await createVitest({
   project: [
     "unit",
     "unit-alone",

@@ -193,7 +193,7 @@ function makeKeys(): ReadonlyMap<string, string> {
       name,
     );
     const spki = publicKey.export({ type: "spki", format: "pem" });
-    publicKeys.set(name, spki.toString());
+    publicKeys.set(name, spki);
   }
   return publicKeys;
 }

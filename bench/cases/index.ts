@@ -6,7 +6,6 @@ import type { Case } from "../bench.js";
 import { admission } from "./admission.js";
 import { baseline } from "./baseline.js";
 import { besideSpinners } from "./beside-spinners.js";
-import { cedarTiering } from "./cedar-tiering.js";
 import { compareFleet } from "./compare-fleet.js";
 import { confinement } from "./confinement.js";
 import { deadline } from "./deadline.js";
@@ -74,7 +73,6 @@ export const cases: readonly Case[] = [
   perMegabyte,
   admission,
   tenants,
-  cedarTiering,
   responsePolicy,
   restricted,
   confinement,

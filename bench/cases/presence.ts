@@ -140,7 +140,7 @@ async function writeManifests(dir: string) {
   await mkdir(join(dir, "state"));
   const { privateKey, publicKey } = generateKeyPairSync("ed25519");
   const keysFile = join(dir, "keys.yaml");
-  const pem = publicKey.export({ type: "spki", format: "pem" }).toString();
+  const pem = publicKey.export({ type: "spki", format: "pem" });
   const key = { id: "bench", domains: ["bench"], publicKey: pem };
   await writeFile(keysFile, JSON.stringify([key]));
   const paths: string[] = [];

@@ -20,7 +20,7 @@ import { typicalStep } from "./admission.js";
 const FEW = 100;
 const XRS = 10_000;
 const COUNTS = [FEW, 2_000, XRS];
-export const ROUND_CALLS = 2_000;
+const ROUND_CALLS = 2_000;
 /** Holds about 70% of the responses. */
 const RESPONSE_CACHE_MB = 8;
 
@@ -89,7 +89,7 @@ async function measure(
 }
 
 /** Continues the rotation where the previous round ended. */
-export async function roundUs(
+async function roundUs(
   { address, pid }: ServerProcess,
   requests: readonly Uint8Array[],
   round: number,

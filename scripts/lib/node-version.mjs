@@ -6,14 +6,11 @@
  * @returns {string | null}
  */
 export function checkNode(version) {
-  const parts = version.split(".");
-  const major = Number(parts[0]);
-  const minor = Number(parts[1]);
-  if (major > 20 || (major === 20 && minor >= 19)) {
+  if (Number(version.split(".")[0]) >= 26) {
     return null;
   }
   return (
-    "Node is too old: expected 20.19 or newer, found " +
+    "Node is too old: expected 26 or newer, found " +
     version +
     "; get a newer one from https://nodejs.org"
   );

@@ -22,30 +22,7 @@ export async function installPackages(machine, options) {
   }
   machine.log(`${why}: running npm ci`);
   // The compiler and the test runner are needed even with NODE_ENV=production.
-  await run(machine, ["npm", "ci", "--include=dev"], {
-    what: "npm ci",
-    onLine: summarizeEngineWarnings(machine),
-  });
-}
-
-/**
- * npm prints five lines for each package that declares a newer Node. The returned filter logs one
- * line for all of them, and passes every other line.
- *
- * @param {import("./setup.mjs").Machine} machine
- * @returns {(line: string) => boolean}
- */
-function summarizeEngineWarnings(machine) {
-  let isLogged = false;
-  return (line) => {
-    if (!/^npm warn EBADENGINE/i.test(line)) return true;
-    if (!isLogged)
-      machine.log(
-        `some packages declare a newer Node, but work on ${machine.nodeVersion} (see docs/decisions/0017-verify-cosign-signatures.md)`,
-      );
-    isLogged = true;
-    return false;
-  };
+  await run(machine, ["npm", "ci", "--include=dev"], { what: "npm ci" });
 }
 
 /**

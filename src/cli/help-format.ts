@@ -9,6 +9,9 @@ export const HELP_WIDTH = 100;
  */
 const MAX_TERM_WIDTH = 34;
 
+/** Commander lists the arguments in this error. One may be a secret that lost its flag. */
+const EXCESS_ARGUMENTS = /^(error: too many arguments[^:]*): .*\./su;
+
 /** Sets the help layout. Call it before adding commands, which inherit the layout. */
 export function formatHelp(program: Command): Command {
   const defaults = new Help();
@@ -16,6 +19,7 @@ export function formatHelp(program: Command): Command {
     .configureOutput({
       getOutHelpWidth: () => widthOf(process.stdout),
       getErrHelpWidth: () => widthOf(process.stderr),
+      outputError: (text, write) => write(text.replace(EXCESS_ARGUMENTS, "$1.")),
     })
     .configureHelp({
       minWidthToWrap: 20,

@@ -1,4 +1,3 @@
-/// <reference lib="es2024.arraybuffer" />
 import type { ChargeMemory } from "../common/ports.js";
 import { outOfMemory, overBudget } from "./failure.js";
 
@@ -65,12 +64,12 @@ export class ResponseBody {
 }
 
 /**
- * Frees a socket's read buffer if it holds nothing but `chunk`. Node.js 24 otherwise accumulates
- * about 50 MB of them between garbage collections. Node.js 20 has no `transfer`, and collects sooner.
+ * Frees a socket's read buffer if it holds nothing but `chunk`. Otherwise they accumulate between
+ * garbage collections: about 50 MB, measured on Node.js 24.
  */
 function freeReadBuffer({ buffer, length }: Uint8Array): void {
-  if (length === 0 || length < buffer.byteLength || !("transfer" in buffer))
-    return;
+  if (length === 0 || length < buffer.byteLength) return;
+  if (!(buffer instanceof ArrayBuffer)) return;
   // The HTTP parser uses the buffer until its current call returns.
   queueMicrotask(() => buffer.transfer(0));
 }

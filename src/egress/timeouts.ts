@@ -80,7 +80,7 @@ export async function withConnectTimeout<T>(
 ): Promise<T> {
   if (timeoutMs === undefined) return connect(signal);
   signal.throwIfAborted();
-  // Node 20 never collects a signal from `AbortSignal.any` that still has a listener.
+  // Node does not collect a signal from `AbortSignal.any` that still has a listener.
   const either = new AbortController();
   const onAbort = (): void => either.abort(signal.reason);
   signal.addEventListener("abort", onAbort);

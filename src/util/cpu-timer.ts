@@ -1,7 +1,6 @@
 /**
  * Calls `onExpired` once `limitMs` has passed in both wall-clock time and process CPU time, so that
- * a CPU shortage is not blamed on a worker thread's job. Node 20 cannot measure one thread's CPU
- * time. The timer keeps the process alive.
+ * a CPU shortage is not blamed on a worker thread's job. The timer keeps the process alive.
  * @returns a function that cancels the timer
  */
 export function startCpuTimer(

@@ -22,9 +22,6 @@ const SYSTEM_BUNDLES = [
 const SYSTEM_DIRECTORIES = ["/etc/ssl/certs", "/etc/pki/tls/certs"];
 const MAX_BUNDLE_BYTES = 8 * 1024 * 1024;
 
-/** Node 22.15 and later can also list the CAs from --use-system-ca. */
-const { getCACertificates } = tls as { getCACertificates?: () => string[] };
-
 /**
  * A TLS client context that trusts Node's CAs, the system's, and those in `pem`. As in Go and curl,
  * each certificate is a trust anchor, even if it is not self-signed. Takes tens of milliseconds.
@@ -35,7 +32,7 @@ export function createTrustContext(
   env: Environment,
   clock: Clock,
 ): SecureContext {
-  const builtIn = getCACertificates?.() ?? tls.rootCertificates;
+  const builtIn = tls.getCACertificates();
   const known = new Set(builtIn.map(withoutWhitespace));
   const isNew = (certificate: string): boolean => {
     const key = withoutWhitespace(certificate);

@@ -1,13 +1,14 @@
 import { Command, CommanderError } from "commander";
 import { describe, expect, it } from "vitest";
 
+import { formatHelp } from "../../src/cli/help-format.js";
 import { refuseUnknownCommands } from "../../src/cli/unknown-command.js";
 import { captureWrites } from "../support/output/captured-writes.js";
 
 /** Runs a program that has a default command. Returns the commands that ran and its stderr. */
 async function parse(...argv: string[]) {
   const ran: string[] = [];
-  const program = new Command("program").exitOverride();
+  const program = formatHelp(new Command("program")).exitOverride();
   program
     .command("serve", { isDefault: true })
     .option("--insecure")
@@ -62,6 +63,7 @@ describe("cli/unknown-command", () => {
   it.each([
     { name: "serve extra", argv: ["serve", "extra"] },
     { name: "--insecure extra", argv: ["--insecure", "extra"] },
+    { name: "a password", argv: ["serve", "user: hunter2.\n."] },
     { name: "serve -- extra", argv: ["serve", "--", "extra"] },
   ])("reports too many arguments for $name", async ({ argv }) => {
     expect(await parse(...argv)).toEqual({

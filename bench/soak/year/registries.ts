@@ -77,7 +77,7 @@ export async function startRegistries(): Promise<Registries> {
     ),
     login,
     publicKey: () =>
-      keys.publicKey.export({ type: "spki", format: "pem" }).toString(),
+      keys.publicKey.export({ type: "spki", format: "pem" }),
     async publish(name, isPrivate) {
       const registry = isPrivate ? privateRegistry : publicRegistry;
       const repository = `${ORGANIZATION}/${name}`;

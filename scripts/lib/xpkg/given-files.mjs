@@ -13,7 +13,7 @@ import { XpkgError } from "./xpkg-error.mjs";
 
 /** @import { Image } from "./image.mjs" */
 
-/** The largest file that Node 20 reads into one Buffer. */
+/** The largest file that `readFileSync` reads. */
 const MAX_ARCHIVE_BYTES = 2 * 1024 * 1024 * 1024 - 1;
 
 /**

@@ -1,7 +1,6 @@
 /** Assigns the objects of an export to the XRs that composed them. */
 import { listed } from "../../common/errors.js";
 import { COMPOSITE_LABEL } from "../../function/index.js";
-import { groupBy } from "../common/group-by.js";
 import type { Print } from "../common/exit-code.js";
 import { FileError } from "../files/error.js";
 import {
@@ -123,8 +122,8 @@ function createOwnerLookup(
   xrs: readonly FoundXr[],
   isOnlyXr: boolean,
 ): (object: KubernetesObject) => FoundXr | undefined {
-  const byUid = groupBy(xrs, ({ xr }) => uidOf(xr));
-  const byName = groupBy(xrs, ({ xr }) => xr.name);
+  const byUid = Map.groupBy(xrs, ({ xr }) => uidOf(xr));
+  const byName = Map.groupBy(xrs, ({ xr }) => xr.name);
 
   function candidatesOf(object: KubernetesObject): readonly FoundXr[] {
     const named = (name: string): FoundXr[] =>

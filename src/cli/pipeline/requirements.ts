@@ -24,7 +24,6 @@ import type {
 import { withExactIntegers } from "../files/objects/rounded.js";
 import { compare } from "../common/compare-strings.js";
 import type { Diagnostics } from "../common/diagnostics.js";
-import { groupBy } from "../common/group-by.js";
 import { groupOf, identityOf } from "../crossplane/kinds.js";
 import { upsert } from "./object-store.js";
 import type { FindSchema } from "./schemas.js";
@@ -289,8 +288,8 @@ function withKindAndName(
   let index = indexes.get(resources);
   if (index === undefined) {
     index = new Map([
-      ...groupBy(resources, (one) => one.kind),
-      ...groupBy(resources, (one) => `${one.kind}/${one.name}`),
+      ...Map.groupBy(resources, (one) => one.kind),
+      ...Map.groupBy(resources, (one) => `${one.kind}/${one.name}`),
     ]);
     indexes.set(resources, index);
   }

@@ -1,4 +1,3 @@
-/// <reference lib="es2024.arraybuffer" />
 import type { EgressResult, RunEgress } from "../../common/ports.js";
 import type {
   NativeResponse,

@@ -44,8 +44,7 @@ export function subjectBytes({ raw }: X509Certificate): number {
 
 /**
  * Whether a certificate is signed with MD5, SHA-1 or an older hash, which allows forgery by
- * collision. Parses the DER, because Node 20 does not expose the algorithm and no Node version
- * exposes the PSS hash.
+ * collision. Parses the DER, because Node does not expose the PSS hash.
  */
 export function hasWeakSignatureHash({ raw }: X509Certificate): boolean {
   const [certificate] = parseDerValues(raw);

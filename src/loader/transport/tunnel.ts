@@ -114,11 +114,13 @@ export function createTunnel(
     ...agent,
     uri: proxy.url.href,
     ...(proxy.authorization !== null && { token: proxy.authorization }),
+    proxyTunnel: true,
     requestTls: toServer,
     clientFactory: (origin, options) =>
       new Pool(origin, {
         ...options,
         connect: toProxy,
+        allowH2: false,
         headersTimeout: connectTimeoutMs,
       }),
   });

@@ -183,6 +183,8 @@ function createAgent(
   const agent = {
     connections: MAX_CONNECTIONS_PER_ORIGIN,
     pipelining: 1,
+    // The limits here, and the separate connections for bulk transfers, are designed for HTTP/1.1.
+    allowH2: false,
     keepAliveMaxTimeout:
       options.maxUnusedConnectionMs ?? MAX_UNUSED_CONNECTION_MS,
     maxHeaderSize: MAX_HEADER_BYTES,
@@ -192,6 +194,7 @@ function createAgent(
   const connectTo = (secureContext: SecureContext | undefined) => ({
     lookup,
     timeout: connectTimeoutMs,
+    allowH2: false,
     autoSelectFamilyAttemptTimeout: ADDRESS_TIMEOUT_MS,
     // Explicit, so that NODE_TLS_REJECT_UNAUTHORIZED=0 cannot turn verification off.
     rejectUnauthorized: true,

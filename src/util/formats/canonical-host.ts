@@ -54,7 +54,7 @@ function isHostname(host: string): boolean {
 }
 
 /**
- * Whether a label has the `xn--` prefix but is invalid Punycode. Node 24's URL parser accepts such
+ * Whether a label has the `xn--` prefix but is invalid Punycode. Node's URL parser accepts such
  * labels.
  */
 function isInvalidPunycode(label: string): boolean {

@@ -1,7 +1,7 @@
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { basename, join } from "node:path";
 
-import { create as createTar } from "tar";
+import { createSync as createTar } from "tar";
 import { describe, expect, it } from "vitest";
 
 import { download, downloadText } from "../../../src/function/peers/client.js";
@@ -53,8 +53,8 @@ describe("peers: a rolling restart during a registry outage", () => {
   it("keeps serving every kind of reference and image", async () => {
     const wasm = await guest("v1/hello");
     writeFileSync(join(programs.dir(), "fn.wasm"), wasm);
-    const options = { cwd: programs.dir(), sync: true, gzip: true };
-    const tar = createTar(options, ["fn.wasm"]).read();
+    const options = { cwd: programs.dir(), gzip: true };
+    const tar = Buffer.concat([...createTar(options, ["fn.wasm"])]);
     const { authority } = registry();
     const add = (name, content = {}) =>
       registry().addModule(name, { wasm, tag: "v1", ...content });

@@ -1,3 +1,4 @@
+import { createSecureServer } from "node:http2";
 import { createServer } from "node:https";
 import {
   afterEach,
@@ -67,6 +68,19 @@ describe("loader/transport/undici-transport: TLS", () => {
         [`localhost:${port}`]: ca.one,
       }),
     ).toBe("hello");
+  });
+
+  it("uses HTTP/1.1 with a server that prefers HTTP/2", async () => {
+    const port = await servers.add(
+      createSecureServer(
+        { ...leaf.ofOne, allowHTTP1: true },
+        (request, response) => response.end(request.httpVersion),
+      ),
+    );
+
+    expect(
+      await fetchText(`https://localhost:${port}/`, { localhost: ca.one }),
+    ).toBe("1.1");
   });
 
   it("trusts each of several CAs of a host", async () => {

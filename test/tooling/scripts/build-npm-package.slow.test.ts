@@ -18,7 +18,7 @@ const MANIFEST = {
   version: "1.2.3",
   license: "Apache-2.0",
   type: "module",
-  engines: { node: ">=20.19" },
+  engines: { node: ">=26" },
   bin: { "function-wasm": "dist/main.js" },
 };
 

@@ -1,6 +1,5 @@
 import { execFileSync } from "node:child_process";
 import {
-  appendFileSync,
   chmodSync,
   existsSync,
   mkdirSync,
@@ -125,22 +124,6 @@ describe("scripts/setup", () => {
     await setup(clone.machine, { install: true });
 
     expect(clone.calls()).toContain("npm ci --include=dev");
-  });
-
-  it("prints one line instead of npm's engine warnings, and keeps its other warnings", async () => {
-    const clone = newClone("a");
-    const warnings = ["EBADENGINE {", "EBADENGINE }", "deprecated left-pad"];
-    appendFileSync(
-      path.join(toolDir(), "npm"),
-      warnings.map((text) => `\necho "npm warn ${text}" >&2`).join(""),
-    );
-
-    await setup(clone.machine, { install: true });
-
-    expect(clone.log.filter((line) => /warn|newer Node/u.test(line))).toEqual([
-      expect.stringContaining("declare a newer Node, but work on 20.19.0"),
-      "npm warn deprecated left-pad",
-    ]);
   });
 
   it("does not install with --no-install", async () => {
@@ -291,9 +274,9 @@ describe("scripts/setup", () => {
     {
       name: "an old Node",
       arrange: (clone: Clone) => {
-        clone.machine.nodeVersion = "20.18.3";
+        clone.machine.nodeVersion = "25.9.0";
       },
-      want: /^Node is too old: expected 20\.19 or newer, found 20\.18\.3; get a newer one from .*$/,
+      want: /^Node is too old: expected 26 or newer, found 25\.9\.0; get a newer one from .*$/,
     },
     {
       name: "no cargo",
@@ -375,7 +358,7 @@ function newClone(name: string, env: Record<string, string> = {}): Clone {
     machine: {
       root,
       env: { PATH: toolDir(), XDG_CACHE_HOME: `${scratch}/cache`, ...env },
-      nodeVersion: "20.19.0",
+      nodeVersion: "26.0.0",
       platform: "linux",
       arch: "x64",
       log: (line) => log.push(line),

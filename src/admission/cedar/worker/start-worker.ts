@@ -35,11 +35,14 @@ export function startPolicyThread(
   });
 }
 
+/** The last V8 version known to recognize the flag below. Later versions might warn on stderr. */
+const lastV8WithFlag = 14;
+
 /**
- * The last V8 version known to recognize the flags below. Later versions might warn on stderr. Only
- * V8 11 is known to need `noInlinedWasmCalls`.
+ * Limits WebAssembly's compiler threads. By default, four background threads optimize Cedar's code
+ * while it parses the first policy, which doubled the parse time on two cores.
  */
-const lastV8WithFlags = 14;
+const compilerThreads = "--wasm-num-compilation-tasks";
 
 /**
  * Returns the V8 flags to set before the Cedar thread starts; none if this V8 version may not
@@ -50,32 +53,7 @@ export function wasmFlags(
   v8Version: string,
   nodeFlags: readonly string[],
 ): readonly string[] {
-  if (Number.parseInt(v8Version) > lastV8WithFlags) return [];
-  const given = nodeFlags.map(flagName);
-  return [noInlinedWasmCalls, oneCompilerThread, lateOptimization].filter(
-    (flag) => !given.includes(flagName(flag)),
-  );
+  if (Number.parseInt(v8Version) > lastV8WithFlag) return [];
+  const isGiven = nodeFlags.some((flag) => flag.startsWith(compilerThreads));
+  return isGiven ? [] : [`${compilerThreads}=1`];
 }
-
-function flagName(flag: string): string {
-  return flag.replace(/=.*/u, "");
-}
-
-/**
- * Stops V8 from inlining JS-to-WebAssembly calls. V8 11 (Node 20) crashes the process when it must
- * deoptimize such code while Cedar runs, which happens after a few thousand distinct decisions.
- */
-const noInlinedWasmCalls = "--no-turbo-inline-js-wasm-calls";
-
-/**
- * Limits WebAssembly compilation to one thread. By default, four background threads optimize
- * Cedar's code while it parses the first policy, which doubled the parse time on two cores.
- */
-const oneCompilerThread = "--wasm-num-compilation-tasks=1";
-
-/**
- * Gives Node 20 the tiering budget of Node 24. With its own, one small policy makes V8 optimize
- * Cedar's whole parser, which takes more CPU than the rest of the server's start. A higher budget
- * slows the decisions of a busy server.
- */
-const lateOptimization = "--wasm-tiering-budget=13000000";

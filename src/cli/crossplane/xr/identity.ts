@@ -4,7 +4,6 @@ import type { JsonObject } from "@bufbuild/protobuf";
 
 import { COMPOSITE_LABEL } from "../../../function/index.js";
 import { compare } from "../../common/compare-strings.js";
-import { groupBy } from "../../common/group-by.js";
 import {
   list,
   member,
@@ -122,8 +121,8 @@ export function createReferenceLookup(
 ): (reference: ResourceReference) => KubernetesObject[] {
   const keyOf = ({ apiVersion, kind, name }: ResourceReference): string =>
     JSON.stringify([groupOf(apiVersion), kind, name]);
-  const anywhere = groupBy(objects, keyOf);
-  const byNamespace = groupBy(objects, (one) => keyOf(one) + one.namespace);
+  const anywhere = Map.groupBy(objects, keyOf);
+  const byNamespace = Map.groupBy(objects, (one) => keyOf(one) + one.namespace);
   return (reference) => {
     const key = keyOf(reference);
     if (reference.namespace === "") return anywhere.get(key) ?? [];

@@ -8,15 +8,14 @@ describe("admission/cedar/worker/start-worker", () => {
   it("sets flags that this Node.js accepts", () => {
     const flags = wasmFlags("14.6.202.34-node.40", []);
 
-    expect(flags.join()).toContain("--wasm-tiering-budget");
+    expect(flags).toEqual(["--wasm-num-compilation-tasks=1"]);
     expect(spawnSync(process.execPath, [...flags, "--eval=0"]).status).toBe(0);
   });
 
   it("does not override a flag on Node's command line", () => {
-    const flags = wasmFlags("11.3.244.8-node.38", ["--wasm-tiering-budget=1"]);
+    const given = ["--wasm-num-compilation-tasks=4"];
 
-    expect(flags).toHaveLength(2);
-    expect(flags.join()).not.toContain("--wasm-tiering-budget");
+    expect(wasmFlags("14.6.202.34-node.40", given)).toEqual([]);
   });
 
   it("sets no flags for a newer V8, which may warn about them on stderr", () => {

@@ -1,6 +1,6 @@
 /** The lines of a human-readable report: each XR by name, or the changes of a fleet. */
 import { listed, printable } from "../../../../common/errors.js";
-import { groupBy, type NonEmpty } from "../../../common/group-by.js";
+import { groupBy, type NonEmpty } from "./group-by.js";
 import { isFatalResult } from "../diff/responses.js";
 import {
   type Finding,

@@ -2,7 +2,7 @@
 import type { JsonValue } from "@bufbuild/protobuf";
 
 import { quoted } from "../../../../common/errors.js";
-import { groupBy } from "../../../common/group-by.js";
+import { groupBy } from "./group-by.js";
 import type {
   Difference,
   FieldLocation,

@@ -1,6 +1,6 @@
 /** The result of a comparison, and its totals. */
 import { printable } from "../../../../common/errors.js";
-import { groupBy } from "../../../common/group-by.js";
+import { groupBy } from "./group-by.js";
 import type { UnstableField } from "../diff/differences.js";
 import type { Unaffected } from "../samples.js";
 import { type Finding, isOnlyUnstable } from "../verdict/finding.js";

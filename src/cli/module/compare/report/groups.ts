@@ -7,7 +7,7 @@
  * 4. Each value has a line. If one of those three classes has too many, they share a line.
  */
 import { compare } from "../../../common/compare-strings.js";
-import { groupBy, type NonEmpty } from "../../../common/group-by.js";
+import { groupBy, type NonEmpty } from "./group-by.js";
 import { parseXrName } from "../samples.js";
 import { byRank, type Change, countXrs, valueOf } from "./changes.js";
 import { findPatterns, type Pattern } from "./patterns.js";

@@ -4,7 +4,7 @@ import {
   appendFieldPath,
   joinFieldPath,
 } from "../../../../util/formats/field-path.js";
-import { groupBy, type NonEmpty } from "../../../common/group-by.js";
+import { groupBy, type NonEmpty } from "./group-by.js";
 import { CONNECTION_DETAILS, subjectLabel } from "../diff/differences.js";
 import { type Both, mapSides } from "../sides.js";
 import {

@@ -1,6 +1,6 @@
 /** `--output markdown`, a pull request comment. */
 import { printable } from "../../../../common/errors.js";
-import { groupBy } from "../../../common/group-by.js";
+import { groupBy } from "./group-by.js";
 import { escapeForTerminal } from "../../../common/guest-log.js";
 import { bodyOf } from "./body.js";
 import { isFailureOrLoss, type Rank } from "./changes.js";

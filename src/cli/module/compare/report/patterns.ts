@@ -1,5 +1,5 @@
 /** Finds the keys of fields, and the words of messages, that vary by XR. */
-import { groupBy } from "../../../common/group-by.js";
+import { groupBy } from "./group-by.js";
 import { type Change, countXrs, isCommon } from "./changes.js";
 
 /** A field's path or a message's words, with null for any index and `ANY` for any key or word. */

@@ -1,7 +1,6 @@
 /** Finds the XRs from a cluster that their XRD stops, whatever their pipelines return. */
 import { listed } from "../../../../../common/errors.js";
 import { createDiagnostics } from "../../../../common/diagnostics.js";
-import { groupBy } from "../../../../common/group-by.js";
 import { hasTrueCondition } from "../../../../crossplane/observed.js";
 import {
   applyDefinition,
@@ -75,7 +74,7 @@ export function exemptionNotes(stopped: readonly StoppedXr[]): string[] {
   const exempt = stopped.flatMap(({ exemption, name, reason }) =>
     exemption === null ? [] : [{ name, reason, state: states[exemption] }],
   );
-  const byText = groupBy(
+  const byText = Map.groupBy(
     exempt,
     ({ reason, state }) =>
       `${reason}. This does not fail the gate, because these XRs ${state}`,

@@ -13,13 +13,10 @@ const support = new URL("../../../support/policy-engine.ts", import.meta.url);
 const DECISIONS = 4_000;
 
 /**
- * Makes V8 optimize early and deoptimize often. Without `--no-turbo-inline-js-wasm-calls`, the
- * process then crashes after about 2,000 decisions; with default settings it took up to 14,000 and
- * did not always crash. V8 versions after Node 20's have neither these flags nor the bug.
+ * Makes V8 optimize early and deoptimize often. V8 11 crashed when it deoptimized an inlined call
+ * into WebAssembly while Cedar ran.
  */
-const V8_FLAGS = process.versions.v8.startsWith("11.")
-  ? ["--interrupt-budget=10000", "--stress-compaction"]
-  : [];
+const V8_FLAGS = ["--invocation-count-for-turbofan=100", "--stress-compaction"];
 
 const PROGRAM = `
 import { createTestPolicyEngine } from ${JSON.stringify(support.href)};
