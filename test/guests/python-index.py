@@ -1,7 +1,7 @@
 """Serves indexes of tiny wheels under any path, and prints its port.
 
 Usage: python-index.py <name==version>...
-A package's module has the name of its index and its version.
+A package's module has the name of its index and its version. grpcio has no wheel.
 """
 
 import hashlib
@@ -44,6 +44,8 @@ class Handler(BaseHTTPRequestHandler):
             for each, version in (pin.split("==") for pin in sys.argv[1:])
             if each == project
         }
+        if project == "grpcio":
+            wheels = {"grpcio-1.tar.gz": b""}
         page = "".join(
             f'<a href="{link}#sha256={hashlib.sha256(data).hexdigest()}">{link}</a>'
             for link, data in wheels.items()

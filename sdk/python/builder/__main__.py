@@ -5,7 +5,7 @@ import shutil
 import sys
 from pathlib import Path
 
-from . import component, extensions, plain_server, sources
+from . import component, extensions, plain_server, python_version, sources
 from .errors import BuildError
 
 
@@ -25,6 +25,7 @@ def main() -> int:
 
     try:
         if arguments.command == "module":
+            python_version.switch()
             output = arguments.output.absolute()
             layout = sources.Layout(arguments.entry, arguments.package)
             component.build(arguments.venv.absolute(), output, layout)

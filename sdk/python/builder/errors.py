@@ -26,8 +26,8 @@ def run(
     *command: str | Path,
     cwd: Path | None = None,
     env: dict[str, str] | None = None,
-) -> None:
-    """Runs a command, and raises BuildError with its output if it fails."""
+) -> str:
+    """Returns a command's output, or raises BuildError with it if the command fails."""
     result = subprocess.run(
         command,
         cwd=cwd,
@@ -36,5 +36,7 @@ def run(
         stderr=subprocess.STDOUT,
         check=False,
     )
+    output = result.stdout.decode(errors="replace")
     if result.returncode != 0:
-        raise BuildError(f"{result.stdout.decode(errors='replace')}cannot {task}")
+        raise BuildError(f"{output}cannot {task}")
+    return output

@@ -5,13 +5,12 @@ runtime therefore fails the call, unless `fallbacks` in wasmfn.yaml lists the fe
 For top-level code, the builder does the same.
 """
 
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 import wasmfn_frames
 import wasmfn_log
 
 _MAX_REASON_BYTES = 480
-_Error = TypeVar("_Error", bound=BaseException)
 
 
 class Denial(NamedTuple):
@@ -62,7 +61,7 @@ def refusal(denial: Denial) -> OSError:
     return marked(OSError(denial.reason), denial)
 
 
-def marked(error: _Error, denial: Denial) -> _Error:
+def marked[Error: BaseException](error: Error, denial: Denial) -> Error:
     """Returns the error, which becomes a denial if it reaches the project's code."""
     vars(error)["wasmfn_denial"] = denial
     return error

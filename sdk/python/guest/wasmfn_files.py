@@ -229,7 +229,7 @@ class _Scan(Iterator[_Entry]):
     def __next__(self) -> _Entry:
         return next(self._entries)
 
-    def __enter__(self) -> "_Scan":
+    def __enter__(self) -> _Scan:
         return self
 
     def __exit__(self, *_error: object) -> None:

@@ -167,7 +167,7 @@ def _parse(file: str) -> dict[int, list[ast.stmt]]:
     """Returns the import statements of each function, by the function's first line."""
     try:
         tree = wasmfn_import_check.parse(file)
-    except (OSError, SyntaxError):
+    except OSError, SyntaxError:
         return {}  # Generated code has no source file.
     return {
         min(each.lineno for each in (node, *node.decorator_list)): [

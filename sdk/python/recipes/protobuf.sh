@@ -47,6 +47,9 @@ EOF
 sed -i.orig -E 's/(PyUpb_(Message_Clear|RepeatedContainer_(Clear|Reverse))\([A-Za-z_]+\* _?self)\)/\1, PyObject* unused)/
   s/(PyUpb_Message_Clear\((\([A-Za-z_]+\*\))?[a-z_]+)\)/\1, NULL)/' python/message.c python/repeated.c
 
+# upb selects its code by the version of the headers, and then uses names outside the stable ABI.
+sed -i.orig 's/PY_VERSION_HEX/Py_LIMITED_API/' python/*.c
+
 libc=/usr/include/wasm32-wasi
 if [[ -n ${WASI_SYSROOT:-} ]]; then
   libc=$WASI_SYSROOT/include/wasm32-wasi

@@ -318,6 +318,8 @@ describe("sdk/python/build", { timeout: TIMEOUT_MS }, () => {
         "lazy/src/signing/_rsa.so": "",
         "lazy/src/pure/__init__.py": "SUFFIX = 's'",
         "fn/templates/bucket.yaml": "",
+        // These releases have no wheels for a current Python.
+        "fn/.python-version": "3.11\n",
         "fn/requirements.txt":
           "crossplane-function-sdk-python==0.3.0\nprotobuf==5.27.2\npydantic==2.9.2\nhttpx==0.27.0\ncel-python\npyjwt\n../lazy\n",
         "fn/main.py": [

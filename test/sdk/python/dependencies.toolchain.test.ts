@@ -9,7 +9,7 @@ import { templateDir } from "../../support/templates.js";
 import { project, utf16 } from "../../support/harness/workspace.js";
 
 const python = (code) =>
-  `cd fn && python3 -B -c 'from pathlib import Path; from wasmfn.builder import environment, sources; ${code}'`;
+  `cd fn && python3 -B -c 'from pathlib import Path; from wasmfn.builder import environment, python_version, sources; ${code}'`;
 /** The build's install step. */
 const INSTALL = python('environment.prepare(Path(".venv-module").absolute())');
 const origin = (name) =>
@@ -148,6 +148,66 @@ describe.skipIf(["python3", "uv", "poetry"].some(missingTool))(
       await run(INSTALL);
 
       expect(await run(origin("models"))).toBe("new");
+    });
+
+    it.each([
+      ["requires an older Python", "models @ file:./../models"],
+      ["pins a grpcio that has no wheel", "grpcio==1"],
+    ])("names .python-version if the project %s", async (_, dependency) => {
+      const { run } = open({
+        ...MODELS,
+        "models/backend.py": MODELS["models/backend.py"].replace(
+          "Name: models",
+          String.raw`Name: models\nRequires-Python: <3.14`,
+        ),
+        "fn/pyproject.toml": pyproject([dependency]),
+      });
+
+      expect(await run(INSTALL, 1)).toMatch(
+        /cannot install the dependencies with Python 3\.\d+: install a Python that the function supports, .* to \.python-version/u,
+      );
+    });
+
+    it("warns about packages that suit only a newer Python than the module's", async () => {
+      const { run } = open({
+        ...MODELS,
+        "models/backend.py": MODELS["models/backend.py"].replace(
+          "Name: models",
+          String.raw`Name: models\nRequires-Python: >=3.15\nRequires-Dist: backport; python_version < '3.15'\nRequires-Dist: old; python_version < '3.14'`,
+        ),
+        "fn/requirements.txt": "../models\nacme; python_version == '3.14'\n",
+      });
+
+      expect((await run(INSTALL)).match(/(?<=3\.14, where )[^:]+/gu)).toEqual([
+        "models also needs backport",
+        "the project also needs acme",
+        "models 1 is not supported",
+      ]);
+    });
+
+    it("moves an environment to the Python of .python-version", async () => {
+      const { run, write } = open({ "fn/requirements.txt": "acme" });
+      const switchAndInstall = python(
+        'python_version.switch(); environment.prepare(Path(".venv-module").absolute())',
+      );
+      // pyenv's python3 would follow the file by itself.
+      const executable = await run(
+        "python3 -c 'import sys; print(sys.executable, end=\"\")'",
+      );
+      const install = switchAndInstall.replace("python3", executable);
+
+      write({ ".python-version": "3.99\n" });
+      expect(await run(install)).toContain(
+        ".python-version: found no python3.99 with venv on the PATH",
+      );
+
+      write({ "fn/.python-version": "3.11\n" });
+      expect(await run(install)).not.toContain("ignores");
+      expect(
+        await run(
+          "fn/.venv-module/bin/python -c 'import acme, sys; print(sys.version)'",
+        ),
+      ).toMatch(/^3\.11\./u);
     });
 
     it.each([
