@@ -1,10 +1,10 @@
 module example.com/function-greeter
 
-go 1.25.10
+go 1.27
 
 require (
 	github.com/crossplane/function-sdk-go v0.7.1
-	github.com/go-logr/logr v1.4.3
+	github.com/go-logr/logr v1.4.4
 	github.com/google/go-cmp v0.7.0
 	google.golang.org/protobuf v1.36.12
 )

@@ -6,7 +6,7 @@ package main
 
 import "fmt"
 
-const unsupportedGo = "this Go version is not supported (the adapter supports Go 1.24 to 1.27)"
+const unsupportedGo = "this Go version is not supported (the adapter supports Go 1.27)"
 
 // standardAdditions has one new file for each import path.
 var standardAdditions = map[string]string{

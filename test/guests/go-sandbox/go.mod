@@ -1,6 +1,6 @@
 module example.com/fn
 
-go 1.24
+go 1.27
 
 require example.com/library v0.0.0
 

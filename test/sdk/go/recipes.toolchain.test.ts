@@ -24,7 +24,7 @@ import { createServers } from "../../loader/transport/servers.js";
 import { project } from "../../support/harness/workspace.js";
 import { CLI } from "../../support/harness/command.js";
 
-const AWS_SDK = ["config@v1.33.26", "service/sts@v1.54.0"].map(
+const AWS_SDK = ["config@v1.34.7", "service/sts@v1.57.7"].map(
   (module) => `github.com/aws/aws-sdk-go-v2/${module}`,
 );
 

@@ -9,7 +9,7 @@ import type { GoProject } from "./go-entry.js";
 import type { BuildJob } from "./plan.js";
 import { type BuilderOptions, runBuilder } from "./run-builder.js";
 
-const MIN_GO_MINOR = 24;
+const MIN_GO_MINOR = 27;
 const NEEDS_GO = `this needs Go 1.${MIN_GO_MINOR} or newer: install it from https://go.dev/dl`;
 
 /**

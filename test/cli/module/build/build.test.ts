@@ -199,7 +199,7 @@ describe("cli/module/build", () => {
     const { dir, code, stderr } = await plan(files, ".", "--lang=go");
 
     expect(code).toBe(2);
-    expect(stderr).toMatch(/this needs Go 1\.24 or newer: install it .*\n$/u);
+    expect(stderr).toMatch(/this needs Go 1\.27 or newer: install it .*\n$/u);
     expect(readdirSync(join(dir, "out"))).toEqual([".gitignore"]);
   });
 
