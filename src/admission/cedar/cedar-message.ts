@@ -27,10 +27,11 @@ export function cedarMessage(
     error.message === "invalid token"
       ? ` ${characterAt(text, startByte + location.start)}`
       : "";
+  const own = ownHelp(`${error.message}${token}${label}`, text);
+  // Cedar's hint for an invalid token assumes that the text is a policy, which it may not be.
   const help =
     principalHelp(error.message, text) ??
-    error.help ??
-    ownHelp(`${error.message}${token}${label}`, text);
+    (token === "" ? (error.help ?? own) : (own ?? error.help));
   return oneLine(
     `line ${line}: ${error.message}${token}${label}${helpText(help)}`,
   );
