@@ -222,18 +222,18 @@ describe("sdk/rust-and-python-templates", { timeout: TIMEOUT_MS }, () => {
       name: "cargo is missing",
       language: "rust",
       tools: { cargo: "exit 127" },
-      want: "this needs Rust 1.85 or newer: install it from https://rustup.rs",
+      want: "this needs Rust 1.100 or newer: install it from https://rustup.rs",
     },
     {
       name: "Rust is too old",
       language: "rust",
-      tools: { cargo: "echo cargo 1.84.1", rustc: "exit 1" },
-      want: "this needs Rust 1.85 or newer: install it from https://rustup.rs",
+      tools: { cargo: "echo cargo 1.99.1", rustc: "exit 1" },
+      want: "this needs Rust 1.100 or newer: install it from https://rustup.rs",
     },
     {
       name: "the Rust WebAssembly target is missing",
       language: "rust",
-      tools: { cargo: "echo cargo 1.85.0", rustc: "echo /nowhere" },
+      tools: { cargo: "echo cargo 1.100.0", rustc: "echo /nowhere" },
       want: "this needs Rust's standard library for WebAssembly: rustup target add wasm32-wasip1",
     },
     {

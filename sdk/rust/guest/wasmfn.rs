@@ -117,7 +117,8 @@ impl RunFunctionRequest {
         let prefix = label.or(xr["name"].as_str()).unwrap_or_default();
         let uid = xr["uid"].as_str().unwrap_or_default();
         let digest = Sha256::digest(format!("{uid}{name}"));
-        format!("{prefix:.50}-{digest:.12x}")
+        let suffix: String = digest[..6].iter().map(|b| format!("{b:02x}")).collect();
+        format!("{prefix:.50}-{suffix}")
     }
 }
 
