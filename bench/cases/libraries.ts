@@ -52,7 +52,7 @@ const LANGUAGES: readonly Language[] = [
     name: "typescript",
     limits: { toPlain: 0.5, toNative: 10 },
     async addLibraries(dir) {
-      const packages = ["handlebars@4.7.10", "yaml@2.9.1", "zod@4.6.7"];
+      const packages = ["handlebars@4.7.10", "yaml@2.9.1", "zod@4.7.3"];
       const install = ["install", "--save-exact", "--no-audit", ...packages];
       await promisify(execFile)("npm", install, { cwd: dir });
     },

@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { promisify } from "node:util";
 
 import { fromBinary, type JsonObject } from "@bufbuild/protobuf";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import {
   afterAll,
   beforeAll,
@@ -188,7 +188,7 @@ describe("sdk/http", () => {
       });
 
       await fc.assert(
-        fc.asyncProperty(request, async ({ method, scheme, headers, body }) => {
+        fc.property(request, async ({ method, scheme, headers, body }) => {
           const url = `${servers[scheme]}/echo`;
 
           const outcome = await send({

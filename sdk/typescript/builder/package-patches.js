@@ -32,7 +32,10 @@ const PATCHES = {
       "t.exports={identicalSequenceRange:",
       "t.exports={hooks,identicalSequenceRange:",
     ],
-    ["const l=e;let s=0,", "const l=e;e=hooks.unwrapProxy(e,t);let s=0,"],
+    [
+      "const l=e;let s=0,",
+      "const l=e;let s=0;for(let p;p=hooks.proxyTarget(e,t);s++)e=p;let ",
+    ],
     [
       "let u=function(t,e,o,i){",
       "let u=function(t,e,o,i){hooks.checkObject(e,t);",

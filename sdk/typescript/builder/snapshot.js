@@ -17,12 +17,13 @@ const NOP = 0x01;
  */
 const PATCHES = [
   // `i64.store` of 1 ns, and `i32.const 0` for success.
-  ["clock_gettime", "200042012001104341ffff0371", "200142013703004100"],
+  ["clock_gettime", "200042012001104241ffff0371", "200142013703004100"],
+  // `memory.fill` with ones, because the engine retries a seed of zero.
+  ["arc4random_buf", "20002001105041ffff0371", "200041012001fc0b004100"],
   // The others succeed and leave their buffer unchanged: `drop` is 1a, and `i32.eqz` turns a pointer into 0.
-  ["time", "10431a20002903084280", "1a1a1a20002903084280"],
-  ["getentropy", "410c6a41041051", "410c6a41041a45"],
-  ["arc4random", "4120105141ffff0371", "41201a45"],
-  ["stat", "200020062001200320016b2004104c", "4100"],
+  ["time", "10421a20002903084280", "1a1a1a20002903084280"],
+  ["getentropy", "410c6a41041050", "410c6a41041a45"],
+  ["stat", "200020062001200320016b2004104b", "4100"],
 ];
 
 /**

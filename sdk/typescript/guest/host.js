@@ -6,7 +6,7 @@ import fromJson from "struct-from-json";
 // @ts-expect-error -- provided by componentize-js
 import toJson from "struct-to-json";
 // @ts-expect-error -- provided by componentize-js
-import { getEnvironment as environment } from "wasi:cli/environment@0.2.3";
+import { getEnvironment as environment } from "wasi:cli/environment@0.2.10";
 
 /** @typedef {"debug" | "info" | "warn" | "error"} LogLevel */
 

@@ -20,8 +20,14 @@ export const MISSING_APIS = [
     remedy: "use a library that includes its own locale and Unicode data",
   },
   {
+    pattern: /\b(?:Temporal|toTemporalInstant)\b/,
+    feature: "apis",
+    remedy: "use Date, or a library such as date-fns",
+    isProbed: true,
+  },
+  {
     pattern:
-      /\b(?:encrypt|decrypt|deriveBits|(?:generate|derive|export|wrap|unwrap)Key)\b/,
+      /\b(?:encrypt|decrypt|deriveBits|(?:generate|derive|export|wrap|unwrap)Key|(?:en|de)capsulate(?:Bits|Key))\b|\b(?:subtle\.getPublicKey|SubtleCrypto\.supports)\b/,
     feature: "apis",
     remedy: "its Web Crypto is partial, so use a JavaScript library",
   },
@@ -41,7 +47,7 @@ export const MISSING_APIS = [
     isProbed: true,
   },
   {
-    pattern: /\bWebSocket\b/,
+    pattern: /\b(?:WebSocket|CloseEvent)\b/,
     feature: "sockets",
     remedy: "use fetch",
     isProbed: true,
@@ -56,14 +62,14 @@ export const MISSING_APIS = [
   },
   {
     pattern:
-      /\b(?:WebAssembly|navigator|URLPattern|Text(?:En|De)coderStream|Performance(?:Observer|Entry|Mark|Measure)|(?:Transform|Writable)StreamDefault\w+)\b/,
+      /\b(?:WebAssembly|[Nn]avigator|sessionStorage|ErrorEvent|QuotaExceededError|URLPattern|Text(?:En|De)coderStream|Performance(?:Observer|Entry|Mark|Measure)|(?:Transform|Writable)StreamDefault\w+)\b/,
     feature: "apis",
     remedy: SUPPORTED_APIS,
     isProbed: true,
   },
   {
     pattern:
-      /\b(?:performance\.(?!now\b|timeOrigin\b)\w+|Response\.error|ReadableStream\.from|console\.Console|copyBytesFrom|import_\w*buffer\d*\.\w+|(?:read|write)BigUint64[BL]E)\b|\.(?:unref|hasRef)\b/,
+      /\b(?:performance\.(?!now\b|timeOrigin\b)\w+|Response\.error|ReadableStream\.from|console\.Console|copyBytesFrom|textStream|import_\w*buffer\d*\.\w+|(?:read|write)BigUint64[BL]E)\b|\.(?:unref|hasRef)\b/,
     feature: "apis",
     remedy: SUPPORTED_APIS,
     isProbed: true,

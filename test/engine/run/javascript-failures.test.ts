@@ -34,8 +34,10 @@ describe("engine/run/javascript-failures", () => {
     expect(afterTrap(...stderr)?.reason).toContain("JavaScript heap");
   });
 
-  it("names the heap after the engine's trap without output", () => {
-    const backtrace = "function 7290 < function 5168 < function 4448 < run";
+  it.each([
+    "function 7493 < function 5221 < function 4444 < run",
+    "function 7290 < function 5168 < function 4448 < run",
+  ])("names the heap after a trap without output in %s", (backtrace) => {
     const report = reportOf({
       failure: { kind: "trap", detail: "", backtrace },
     });

@@ -1,5 +1,5 @@
-/** Generates expressions for test/guests/typescript/built-ins. They avoid the inputs on which Node.js versions differ. */
-import fc from "fast-check";
+/** Generates expressions for test/guests/typescript/built-ins. */
+import * as fc from "fast-check";
 
 import { utf16 } from "../../support/harness/workspace.js";
 
@@ -146,6 +146,11 @@ const comparable = fc.oneof(
     "new Error('a')",
     "new TypeError('a')",
     "new Error('a', { cause: 1 })",
+    "new Error('a', { cause: undefined })",
+    "new Date(NaN)",
+    "new (class Item {})()",
+    "Object.create({})",
+    "{}",
     "new ArrayBuffer(1)",
     "new URL('a:1')",
     "{ [Symbol.iterator]: 1 }",
@@ -163,6 +168,9 @@ const emitterCall = fc.oneof(
   oneOf("eventNames() on('error',g)"),
 );
 
+const message = oneOf(
+  "undefined null 1 '' 'a' Error('a') ()=>'a' ()=>1 ()=>{throw(1)}",
+);
 const thrower = oneOf(
   "()=>{} ()=>{throw(1)} ()=>{throw(TypeError('a'))} ()=>{throw(Error('b'))}",
 );
@@ -195,7 +203,7 @@ const fileOperation = fc.constantFrom(
   "fs.existsSync(file)",
   "fs.promises.access(file, fs.constants.R_OK)",
   "fs.promises.readdir(file)",
-  "fs.readdirSync(file, { withFileTypes: true }).map((each) => [each.name, each.isFile(), each.isDirectory(), each.isSymbolicLink()])",
+  "fs.readdirSync(file, { withFileTypes: true }).map((each) => [each.name, each.isFile(), each.isDirectory(), each.isSymbolicLink(), typeof each.path])",
   "fs.statSync(file).isDirectory() || fs.statSync(file).size",
   "caught(() => fs.readFileSync(file))?.message.replace(data, '')",
 );
@@ -216,6 +224,8 @@ export const GENERATED: Record<string, Source> = {
     code`path.${oneOf("join basename dirname parse format normalize")}(${listOf(invalid, 2)})`,
     code`${oneOf("util.promisify util.callbackify util.inherits url.fileURLToPath")}(${invalid})`,
     code`typeof new events().${oneOf("on off once setMaxListeners")}(${invalid}, ${invalid})`,
+    code`timers.setTimeout(${invalid})`,
+    code`events.listenerCount(${oneOf("1 {} new(events)")}, "a")`,
     code`timers.setImmediate(1, ${fc.oneof(invalid, code`{ ${oneOf("ref signal")}: ${invalid} }`)})`,
   ),
   path: fc.oneof(
@@ -232,12 +242,13 @@ export const GENERATED: Record<string, Source> = {
   "util.format": code`util.format(${textOf(oneOf("%s %d %i %f %O %c %% % a"), 4)}, ${listOf(fc.oneof(special, text, quoted(fc.dictionary(oneOf("a b"), fc.array(fc.nat())))))})`,
   "util.types": code`Object.keys(util.types).sort()
     .filter((name) => !/Key|EventTarget|External|Module|Proxy/.test(name) && types[name](${fc.oneof(comparable, callable, bytes, oneOf("Promise.resolve() (new(Map)).keys() new(Set) new(WeakMap) (function*(){})() Object.create(Map.prototype) Object.create(Error.prototype) arguments"))}))`,
-  "util.isDeepStrictEqual": code`util.isDeepStrictEqual(${pair(true)})`,
+  "util.isDeepStrictEqual": code`util.isDeepStrictEqual(${pair(true)}, ${oneOf("undefined undefined 0 1")})`,
   assert: fc.oneof(
     code`${oneOf("assert strictAssert")}.${oneOf("deepEqual notDeepEqual")}(${pair(false)})`,
-    code`${oneOf("assert strictAssert")}.${oneOf("equal notEqual")}(${special}, ${special}, ${oneOf("undefined 'a' Error('a')")})`,
-    code`assert.${oneOf("ok strict ifError")}(${special})`,
-    code`assert.${oneOf("match doesNotMatch")}(${invalid}, ${oneOf("/a/ /b/ 'a'")})`,
+    code`${oneOf("assert strictAssert")}.${oneOf("equal notEqual")}(${special}, ${special}, ${listOf(message, 2)})`,
+    code`assert.${oneOf("ok strict ifError")}(${special}, ${listOf(message, 2)})`,
+    code`assert.fail(${listOf(oneOf("undefined null 1 '' 'a' Error('a')"), 2)})`,
+    code`assert.${oneOf("match doesNotMatch")}(${invalid}, ${oneOf("/a/ /b/ 'a'")}, ${listOf(message, 1)})`,
     code`assert.${oneOf("throws doesNotThrow")}(${thrower}, ${expectation})`,
     code`assert.${oneOf("rejects doesNotReject")}(async ${thrower}, ${expectation})`,
   ),

@@ -6,7 +6,7 @@ import { types } from "node:util";
 import strictAssert from "node:assert/strict";
 
 import { fromBinary, fromJson, toBinary } from "@bufbuild/protobuf";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 
 import {
@@ -52,7 +52,7 @@ afterAll(async () => {
 describe("Node.js built-in modules in a TypeScript module", () => {
   it.each(Object.entries(GENERATED))(
     "%s equals Node.js on generated inputs",
-    (_, expression) => expectNativeResults(fc.sample(expression)),
+    async (_, expression) => expectNativeResults(await fc.sample(expression)),
   );
 
   it.each(Object.entries(EXAMPLES))(

@@ -2,7 +2,7 @@ import { join } from "node:path";
 
 import { create, fromBinary, toBinary } from "@bufbuild/protobuf";
 import { BinaryWriter, WireType } from "@bufbuild/protobuf/wire";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { beforeAll, describe, expect, it } from "vitest";
 
 import {
@@ -117,8 +117,8 @@ describe("sdk/typescript/codec", { timeout: 3_600_000 }, () => {
       .spec[0];
   };
 
-  it("decodes a request as the reference library and the SDK do", () => {
-    fc.assert(
+  it("decodes a request as the reference library and the SDK do", async () => {
+    await fc.assert(
       fc.property(requests, (bytes) => {
         const request = guest.decodeRequest(bytes);
 
@@ -130,8 +130,8 @@ describe("sdk/typescript/codec", { timeout: 3_600_000 }, () => {
     );
   });
 
-  it("encodes a response as the reference library does", () => {
-    fc.assert(
+  it("encodes a response as the reference library does", async () => {
+    await fc.assert(
       fc.property(responses, (bytes) => {
         const response = guest.sdk.RunFunctionResponse.decode(bytes);
 
@@ -142,23 +142,27 @@ describe("sdk/typescript/codec", { timeout: 3_600_000 }, () => {
     );
   });
 
-  it("returns the desired state unchanged, whichever resources were read", () => {
-    fc.assert(
-      fc.property(state, fc.infiniteStream(fc.boolean()), (desired, reads) => {
-        const bytes = serializeRequest({ desired });
-        const request = guest.decodeRequest(bytes);
-        for (const each of Object.values(request.desired.resources))
-          if (reads.next().value) Reflect.get(Object(each), "resource");
+  it("returns the desired state unchanged, whichever resources were read", async () => {
+    await fc.assert(
+      fc.property(
+        state,
+        fc.iterator(fc.boolean(), { minLength: Infinity }),
+        (desired, reads) => {
+          const bytes = serializeRequest({ desired });
+          const request = guest.decodeRequest(bytes);
+          for (const each of Object.values(request.desired.resources))
+            if (reads.next().value) Reflect.get(Object(each), "resource");
 
-        expect(readResponse(respond(request.desired)).desired).toEqual(
-          readRequest(bytes).desired,
-        );
-      }),
+          expect(readResponse(respond(request.desired)).desired).toEqual(
+            readRequest(bytes).desired,
+          );
+        },
+      ),
     );
   });
 
-  it("throws for a truncated request that the reference library rejects", () => {
-    fc.assert(
+  it("throws for a truncated request that the reference library rejects", async () => {
+    await fc.assert(
       fc.property(requests, fc.nat(), (bytes, cut) => {
         const truncated = bytes.slice(0, cut % (bytes.length + 1));
 
@@ -169,12 +173,12 @@ describe("sdk/typescript/codec", { timeout: 3_600_000 }, () => {
     );
   });
 
-  it("throws an Error or returns a valid message for a corrupted request", () => {
+  it("throws an Error or returns a valid message for a corrupted request", async () => {
     const edits = fc.array(fc.tuple(fc.nat(), fc.nat(255)), {
       minLength: 1,
       maxLength: 4,
     });
-    fc.assert(
+    await fc.assert(
       fc.property(requests, edits, (valid, edits) => {
         const bytes = valid.slice();
         for (const [at, byte] of edits) bytes[at % bytes.length] = byte;
@@ -257,7 +261,7 @@ describe("sdk/typescript/codec", { timeout: 3_600_000 }, () => {
     expect(desired.composite.resource).toEqual(expected);
   });
 
-  it("merges desired resources as the SDK does, and decodes only those that change", () => {
+  it("merges desired resources as the SDK does, and decodes only those that change", async () => {
     const objects = fc.dictionary(
       fc.constantFrom("x", "y"),
       fc.oneof(number, mapOf(number)),
@@ -267,7 +271,7 @@ describe("sdk/typescript/codec", { timeout: 3_600_000 }, () => {
       fc.constantFrom("a", "b", "c"),
       fc.record({ resource: objects }, { noNullPrototype: true }),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(
         resources,
         resources,

@@ -3,7 +3,7 @@ import path from "node:path";
 import { fileURLToPath, pathToFileURL } from "node:url";
 import { runInNewContext } from "node:vm";
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 
 import { bundled, matching } from "./bundled.js";
@@ -282,7 +282,7 @@ describe("TypeScript data files", () => {
       read: path.resolve,
     };
 
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(fc.tuple(steps, part, fc.boolean())), (chain) => {
         let code = "";
         let expression = "wasmfnImportMeta.filename";

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 
 import { collate } from "../../../sdk/typescript/guest/parity/collation.js";
@@ -26,8 +26,8 @@ describe("sdk/typescript/parity: algorithms that must match Node.js", () => {
     .array(fc.oneof(stretch, noise), { maxLength: 20, size: "max" })
     .map((parts) => parts.flat());
 
-  it("timsort makes the same comparisons, and returns the same order", () => {
-    fc.assert(
+  it("timsort makes the same comparisons, and returns the same order", async () => {
+    await fc.assert(
       fc.property(
         fc.oneof(keys, noise),
         fc.constantFrom(...COMPARATORS),
@@ -49,7 +49,7 @@ describe("sdk/typescript/parity: algorithms that must match Node.js", () => {
     );
   });
 
-  it("collate orders ASCII as localeCompare does", () => {
+  it("collate orders ASCII as localeCompare does", async () => {
     const ascii = Array.from({ length: 0x80 }, (_, code) =>
       String.fromCharCode(code),
     );
@@ -57,7 +57,7 @@ describe("sdk/typescript/parity: algorithms that must match Node.js", () => {
     const isSame = (a, b) => collate(a, b) === a.localeCompare(b, "en");
 
     expect(ascii.filter((a) => !ascii.every((b) => isSame(a, b)))).toEqual([]);
-    fc.assert(
+    await fc.assert(
       fc.property(short, short, (a, b) =>
         [b, a.toLowerCase() + b, a.toUpperCase()].every((c) => isSame(a, c)),
       ),

@@ -305,7 +305,7 @@ describe("sdk/typescript/template", { timeout: TIMEOUT_MS }, () => {
       });
 
       expect(code).toBe(69);
-      expect(stderr).toMatch(/^[^\n]*Node 20\.19[^\n]*\n$/);
+      expect(stderr).toMatch(/^[^\n]*Node 26[^\n]*\n$/);
     },
   );
 });

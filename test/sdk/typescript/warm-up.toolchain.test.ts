@@ -1,7 +1,7 @@
 import { cpSync, readFileSync } from "node:fs";
 
 import { fromBinary, fromJson, toBinary } from "@bufbuild/protobuf";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { beforeAll, describe, expect, it } from "vitest";
 
 import { withMemory } from "../../../sdk/typescript/builder/sections.js";
@@ -257,8 +257,8 @@ describe("withMemory", () => {
     fc.integer({ min: 1, max: 70 }),
   );
 
-  it("gives a module that starts with exactly that memory", () => {
-    fc.assert(
+  it("gives a module that starts with exactly that memory", async () => {
+    await fc.assert(
       fc.property(fc.array(stripe, { maxLength: 4 }), (stripes) => {
         const memory = Buffer.alloc(MiB);
         for (const [start, count, step] of stripes)

@@ -90,6 +90,9 @@ export class Host {
     "get-random-bytes": (length, result) =>
       this.#store(result, ...this.allocate(this.#random(Number(length)))),
     "get-random-u64": () => this.#random(8).readBigUInt64LE(),
+    // The engine's seeds for hash tables, which the function cannot observe.
+    random_get: (address, length) =>
+      void this.memory.fill(1, address, address + length),
     now: () => this.#elapsedNs,
     "subscribe-instant": (deadline) => this.#addTimer(deadline),
     "subscribe-duration": (delay) => this.#addTimer(this.#elapsedNs + delay),

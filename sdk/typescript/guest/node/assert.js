@@ -12,7 +12,7 @@ import {
   isDeepStrictEqual,
   isLooseEqual,
 } from "./internal/deep-equal.js";
-import { codedError, invalidType, unsupported } from "./internal/errors.js";
+import { codedError, invalidType } from "./internal/errors.js";
 
 export { AssertionError, doesNotReject, doesNotThrow, rejects, throws };
 
@@ -37,12 +37,14 @@ export const doesNotMatch = matching("doesNotMatch", false);
 
 /**
  * @param {unknown} actual
- * @param {unknown} [message]
+ * @param {unknown[]} message
  * @returns {void}
  */
-export function ok(actual, message) {
-  if (!actual)
-    throw errorFor({ actual, expected: true, operator: "==", message });
+export function ok(actual, ...message) {
+  if (actual) return;
+  const isGenerated = message[0] === undefined || message[0] === null;
+  const failure = { actual, expected: true, operator: "==" };
+  throw markedError(failure, isGenerated ? [] : message, isGenerated);
 }
 
 /**
@@ -50,13 +52,10 @@ export function ok(actual, message) {
  * @returns {never}
  */
 export function fail(message) {
-  if (arguments.length > 1)
-    throw unsupported(
-      "assert.fail() with several arguments",
-      "pass only a message",
-    );
-  const error = errorFor({ operator: "fail", message: message ?? "Failed" });
-  throw message ? error : Object.assign(error, { generatedMessage: true });
+  if (message instanceof Error) throw message;
+  if (message === undefined)
+    throw markedError({ operator: "fail" }, ["Failed"], true);
+  throw new AssertionError({ operator: "fail", message });
 }
 
 /**
@@ -69,7 +68,7 @@ export function ifError(actual) {
     typeof actual.message === "string"
       ? `ifError got unwanted exception: ${actual.message || (actual.constructor?.name ?? "")}`
       : undefined;
-  const error = errorFor({
+  const error = new AssertionError({
     actual,
     expected: null,
     operator: "ifError",
@@ -78,8 +77,8 @@ export function ifError(actual) {
   throw Object.assign(error, { generatedMessage: false });
 }
 
-/** @type {(actual: unknown, message?: unknown) => void} */
-export const strict = (actual, message) => ok(actual, message);
+/** @type {typeof ok} */
+export const strict = (...args) => ok(...args);
 
 const common = {
   AssertionError,
@@ -104,11 +103,7 @@ Object.assign(strict, common, {
   deepEqual: deepStrictEqual,
   notDeepEqual: notDeepStrictEqual,
 });
-denyMembers(strict, "assert.strict", [
-  "Assert",
-  "CallTracker",
-  "partialDeepStrictEqual",
-]);
+denyMembers(strict, "assert.strict", ["Assert", "partialDeepStrictEqual"]);
 
 export default Object.assign(ok, common, {
   equal,
@@ -131,26 +126,37 @@ function comparing(operator, isEqual, expectedResult) {
         "ERR_MISSING_ARGS",
         '"actual" and "expected" are required',
       );
-    const [actual, expected, message] = args;
+    const [actual, expected, ...message] = args;
     if (isEqual(actual, expected) !== expectedResult)
-      throw errorFor({ actual, expected, operator, message });
+      throw errorFor({ actual, expected, operator }, message);
   };
 }
 
 /**
  * @param {string} operator
  * @param {boolean} expectedResult
- * @returns {(actual: unknown, expected: unknown, message?: unknown) => void}
+ * @returns {(actual: unknown, expected: unknown, ...message: unknown[]) => void}
  */
 function matching(operator, expectedResult) {
-  return (actual, expected, message) => {
+  return (actual, expected, ...message) => {
     if (!(expected instanceof RegExp)) throw invalidType("regexp", "a RegExp");
     if (typeof actual !== "string" || expected.test(actual) !== expectedResult)
-      throw errorFor({
-        actual,
-        expected,
-        operator,
-        message: message || undefined,
-      });
+      throw markedError(
+        { actual, expected, operator },
+        message[0] ? message : [],
+        message.length === 0,
+      );
   };
+}
+
+/**
+ * @param {import("./internal/assertion-error.js").Failure} failure
+ * @param {unknown[]} message
+ * @param {boolean} generatedMessage otherwise, this property is true for an empty or missing message
+ * @returns {Error}
+ */
+function markedError(failure, message, generatedMessage) {
+  const error = errorFor(failure, message);
+  const isNew = error instanceof AssertionError && error !== message[0];
+  return isNew ? Object.assign(error, { generatedMessage }) : error;
 }

@@ -6,8 +6,7 @@ import { invalidType, unsupported, validateRange } from "./internal/errors.js";
 /** @typedef {string | symbol} EventName */
 
 export { errorMonitor, EventEmitter };
-export const { captureRejections, defaultMaxListeners, init, listenerCount } =
-  EventEmitter;
+export const { captureRejections, defaultMaxListeners, init } = EventEmitter;
 export const captureRejectionSymbol = Symbol.for("nodejs.rejection");
 export const usingDomains = false;
 
@@ -116,6 +115,15 @@ export function getMaxListeners(emitter) {
 }
 
 /**
+ * @param {any} emitter
+ * @param {EventName} name
+ * @returns {number}
+ */
+export function listenerCount(emitter, name) {
+  return callEmitter("listenerCount", emitter, "listenerCount", name);
+}
+
+/**
  * @param {number} [limit]
  * @param {any[]} emitters
  * @returns {void}
@@ -135,6 +143,7 @@ export default Object.assign(EventEmitter, {
   errorMonitor,
   getEventListeners,
   getMaxListeners,
+  listenerCount,
   on,
   once,
   setMaxListeners,

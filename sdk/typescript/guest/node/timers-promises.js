@@ -12,7 +12,7 @@ import { validateType } from "./internal/errors.js";
  */
 export function setTimeout(delay = 1, value, options = {}) {
   return new Promise((resolve, reject) => {
-    validateOptions(options);
+    validateArguments(delay, options);
     const removeListener = onAbort(options, (error) => {
       clearTimeout(timer);
       reject(error);
@@ -40,7 +40,7 @@ export function setImmediate(value, options) {
  * @returns {AsyncGenerator<unknown>} yields for each period, including those that passed while the caller was busy
  */
 export async function* setInterval(delay = 1, value, options = {}) {
-  validateOptions(options);
+  validateArguments(delay, options);
   let pendingTicks = 0;
   let abortError;
   /** @type {(value?: unknown) => void} */
@@ -73,10 +73,12 @@ export const scheduler = {
 };
 
 /**
+ * @param {number} delay
  * @param {Options} options
  * @returns {void}
  */
-function validateOptions(options) {
+function validateArguments(delay, options) {
+  validateType(delay, "delay", "number");
   if (options?.ref !== undefined)
     validateType(options.ref, "options.ref", "boolean");
 }

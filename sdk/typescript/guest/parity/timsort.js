@@ -8,6 +8,8 @@
 
 /** A merge starts to gallop after this many consecutive elements from one run. */
 const MIN_GALLOP = 7;
+/** Node.js does not look for runs in a shorter array. */
+const MIN_LENGTH_FOR_RUNS = 8;
 
 /**
  * @param {unknown[]} items sorted in place
@@ -15,6 +17,8 @@ const MIN_GALLOP = 7;
  * @returns {void}
  */
 export function timsort(items, compare) {
+  if (items.length < MIN_LENGTH_FOR_RUNS)
+    return insertionSort(items, 0, 1, items.length, compare);
   const minLength = minRunLength(items.length);
   const stack = new RunStack(items, compare);
   for (let start = 0; start < items.length;) {

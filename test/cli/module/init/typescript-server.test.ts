@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import ts from "typescript";
 import { describe, expect, it } from "vitest";
 
@@ -131,9 +131,9 @@ describe("cli/module/init/typescript-server: properties", () => {
     );
   }
 
-  it("accepts a plain server with any comments between its tokens", () => {
+  it("accepts a plain server with any comments between its tokens", async () => {
     const comment = fc.constantFrom("/* configure(); */", "/* ' */", "/*`//*/");
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(fc.tuple(position, comment)), (comments) => {
         const tokens = SERVER.split(" ");
         for (const [at, text] of comments) tokens.splice(at, 0, text);
@@ -143,11 +143,11 @@ describe("cli/module/init/typescript-server: properties", () => {
     );
   });
 
-  it("accepts no edited server in which the compiler finds a call to setup code", () => {
+  it("accepts no edited server in which the compiler finds a call to setup code", async () => {
     const edit = fc.tuple(position, fc.nat(1), punctuation);
     const around = fc.string({ unit: punctuation, maxLength: 2 });
     const call = fc.tuple(position, around, around);
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(edit, { maxLength: 2 }), call, (edits, added) => {
         const [at, before, after] = added;
         const tokens = SERVER.split(" ");

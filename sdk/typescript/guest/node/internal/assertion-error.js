@@ -4,7 +4,7 @@
  */
 import { deny } from "../../denials.js";
 import { callersOf } from "../../origin.js";
-import { validateType } from "./errors.js";
+import { codedError, invalidType, validateType } from "./errors.js";
 
 /** @typedef {{ message?: unknown, actual?: unknown, expected?: unknown, operator?: string }} Failure */
 
@@ -24,7 +24,9 @@ export class AssertionError extends Error {
     this.actual = actual;
     this.expected = expected;
     this.operator = operator;
-    if (message === undefined || message === null) denyMessage(this);
+    this.diff = "simple";
+    if (message === undefined || message === null)
+      denyMessage(this, "pass a message to the assertion");
   }
 
   toString() {
@@ -34,24 +36,56 @@ export class AssertionError extends Error {
 
 /**
  * @param {Failure} failure
- * @returns {Error} the message itself, if it is an Error
+ * @param {unknown[]} args the assertion's last arguments: none, a format string and its values, a function or an Error
+ * @returns {Error}
  */
-export function errorFor(failure) {
-  return failure.message instanceof Error
-    ? failure.message
-    : new AssertionError(failure);
+export function errorFor(failure, args) {
+  if (args.length === 0) return new AssertionError(failure);
+  const [message, ...values] = args;
+  if (typeof message === "string") {
+    const error = new AssertionError({ ...failure, message });
+    if (values.length === 0) return error;
+    // Formatting would add `inspect` to every module that has an assertion.
+    denyMessage(error, "pass one string as the message");
+    return Object.assign(error, { generatedMessage: false });
+  }
+  if (typeof message !== "function" && !(message instanceof Error))
+    return invalidType("message", "a string or function");
+  if (values.length > 0)
+    return codedError(
+      TypeError,
+      "ERR_AMBIGUOUS_ARGUMENT",
+      "the arguments after the message would be ignored",
+    );
+  if (message instanceof Error) return message;
+  return new AssertionError({ ...failure, message: textOf(message, failure) });
+}
+
+/**
+ * @param {Function} message
+ * @param {Failure} failure
+ * @returns {string | undefined} undefined if Node.js generates a message instead
+ */
+function textOf(message, { actual, expected }) {
+  try {
+    const text = message(actual, expected);
+    return typeof text === "string" ? text : undefined;
+  } catch {
+    return undefined;
+  }
 }
 
 /**
  * @param {AssertionError} error
+ * @param {string} remedy
  * @returns {void}
  */
-function denyMessage(error) {
+function denyMessage(error, remedy) {
   const { message } = error;
   const origin = new Error();
   Object.defineProperty(error, "message", {
     get() {
-      const reason = `${message}, and a module cannot generate AssertionError.message: pass a message to the assertion`;
+      const reason = `${message}, and a module cannot generate AssertionError.message: ${remedy}`;
       deny("apis", reason, callersOf(origin));
       return message;
     },

@@ -6,6 +6,7 @@ import { opaqueClassOf } from "./opaque.js";
 /**
  * @typedef {object} Comparison
  * @property {boolean} isStrict
+ * @property {boolean} comparesClasses
  * @property {[object, object][]} ancestors the pairs that are being compared, to detect cycles
  */
 
@@ -16,10 +17,8 @@ import { opaqueClassOf } from "./opaque.js";
  * @returns {boolean}
  */
 export function isDeepStrictEqual(a, b, skipPrototype) {
-  // Array methods and lodash pass an index or key here, which Node.js 20 ignores.
-  if (skipPrototype === true || Object(skipPrototype).skipPrototype)
-    throw unsupported("the option skipPrototype of util.isDeepStrictEqual()");
-  return equal(a, b, { isStrict: true, ancestors: [] });
+  const comparesClasses = !skipPrototype;
+  return equal(a, b, { isStrict: true, comparesClasses, ancestors: [] });
 }
 
 /**
@@ -28,7 +27,11 @@ export function isDeepStrictEqual(a, b, skipPrototype) {
  * @returns {boolean}
  */
 export function isDeepLooseEqual(a, b) {
-  return equal(a, b, { isStrict: false, ancestors: [] });
+  return equal(a, b, {
+    isStrict: false,
+    comparesClasses: false,
+    ancestors: [],
+  });
 }
 
 /**
@@ -56,25 +59,35 @@ export function isObject(value) {
  * @returns {boolean}
  */
 function equal(a, b, comparison) {
-  const { isStrict, ancestors } = comparison;
+  const { isStrict, comparesClasses, ancestors } = comparison;
   if (Object.is(a, b)) return true;
   if (isObject(a) !== isObject(b)) return false;
   if (!isObject(a)) return !isStrict && isLooseEqual(a, b);
-  if (isStrict && Object.getPrototypeOf(a) !== Object.getPrototypeOf(b))
-    return false;
+  if (comparesClasses && !hasSameClass(a, b)) return false;
   const { toString } = Object.prototype;
   if (toString.call(a) !== toString.call(b)) return false;
   // The engine's web classes have no type tag.
-  if (!isStrict && opaqueClassOf(a) !== opaqueClassOf(b)) return false;
+  if (!comparesClasses && opaqueClassOf(a) !== opaqueClassOf(b)) return false;
 
-  const depthOfA = ancestors.findLastIndex(([left]) => left === a);
-  const depthOfB = ancestors.findLastIndex(([, right]) => right === b);
-  if (depthOfA >= 0 && depthOfB >= 0) return depthOfA === depthOfB;
+  const isCycleOfA = ancestors.some(([left]) => left === a);
+  const isCycleOfB = ancestors.some(([, right]) => right === b);
+  if (isCycleOfA || isCycleOfB) return isCycleOfA && isCycleOfB;
   ancestors.push([a, b]);
   const result =
     equalState(a, b, comparison) && equalProperties(a, b, comparison);
   ancestors.pop();
   return result;
+}
+
+/**
+ * @param {object} a
+ * @param {object} b
+ * @returns {boolean}
+ */
+function hasSameClass(a, b) {
+  return a.constructor === undefined || Object.hasOwn(a, "constructor")
+    ? Object.getPrototypeOf(a) === Object.getPrototypeOf(b)
+    : a.constructor === b.constructor;
 }
 
 /**
@@ -93,7 +106,11 @@ function equalState(a, b, comparison) {
   if (Array.isArray(a)) return a.length === b.length;
   if (Object.getPrototypeOf(a) === Object.prototype) return true;
   if (a instanceof RegExp) return equalIn("source", "flags", "lastIndex");
-  if (a instanceof Error) return equalIn("name", "message", "cause", "errors");
+  if (a instanceof Error)
+    return (
+      Object.hasOwn(a, "cause") === Object.hasOwn(b, "cause") &&
+      equalIn("name", "message", "cause", "errors")
+    );
   if (a instanceof URL) return equalIn("href");
   if (a instanceof Map || a instanceof Set)
     return equalEntries(a, b, comparison);

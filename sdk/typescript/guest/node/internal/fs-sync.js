@@ -85,7 +85,7 @@ export function readdirSync(folder, options) {
       contentOf(join(parentPath, name), "scandir"),
       "lstat",
     );
-    return Object.assign(entry, { name, parentPath, path: parentPath });
+    return Object.assign(entry, { name, parentPath });
   });
 }
 

@@ -46,7 +46,7 @@ const ALGORITHMS = {
 
 /** In Node.js, a hash is also a Transform stream, with these members. */
 const STREAM_MEMBERS = `
-  addListener allowHalfOpen asIndexedPairs closed compose cork destroy destroyed drop emit end errored eventNames every
+  addListener allowHalfOpen closed compose cork destroy destroyed drop emit end errored eventNames every
   filter find flatMap forEach getMaxListeners isPaused iterator listenerCount listeners map off on once pause pipe
   prependListener prependOnceListener push rawListeners read readable readableAborted readableBuffer readableDidRead
   readableEncoding readableEnded readableFlowing readableHighWaterMark readableLength readableObjectMode reduce

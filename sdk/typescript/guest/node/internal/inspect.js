@@ -28,16 +28,16 @@ const hooks = {
   /**
    * @param {object} value
    * @param {{ showProxy: boolean }} options
-   * @returns {object}
+   * @returns {object | undefined} undefined unless the value is a proxy
    */
-  unwrapProxy(value, { showProxy }) {
+  proxyTarget(value, { showProxy }) {
     const target = proxyTargets.get(value);
     if (target && showProxy)
       throw unsupported(
         "util.inspect() of a Proxy with showProxy or %o",
         REMEDY,
       );
-    return target ?? value;
+    return target;
   },
 
   /**
