@@ -19,7 +19,8 @@ export function formatHelp(program: Command): Command {
     .configureOutput({
       getOutHelpWidth: () => widthOf(process.stdout),
       getErrHelpWidth: () => widthOf(process.stderr),
-      outputError: (text, write) => write(text.replace(EXCESS_ARGUMENTS, "$1.")),
+      outputError: (text, write) =>
+        write(text.replace(EXCESS_ARGUMENTS, "$1.")),
     })
     .configureHelp({
       minWidthToWrap: 20,

@@ -76,8 +76,7 @@ export async function startRegistries(): Promise<Registries> {
       ({ authority }) => `${authority}/${ORGANIZATION}`,
     ),
     login,
-    publicKey: () =>
-      keys.publicKey.export({ type: "spki", format: "pem" }),
+    publicKey: () => keys.publicKey.export({ type: "spki", format: "pem" }),
     async publish(name, isPrivate) {
       const registry = isPrivate ? privateRegistry : publicRegistry;
       const repository = `${ORGANIZATION}/${name}`;
