@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { beforeAll, describe, expect, it } from "vitest";
 
 import {
@@ -70,7 +70,7 @@ describe("separating a Go module's code from its state", () => {
 
   it("preserves the behaviour of generated modules", async () => {
     await fc.assert(
-      fc.asyncProperty(shape, async (generated) => {
+      fc.property(shape, async (generated) => {
         const expected = await outcomeOf(moduleText(generated, ""));
 
         expect(expected).toMatch(/^(?:[ACKM][a-z.]{31}|run-trap)$/u);

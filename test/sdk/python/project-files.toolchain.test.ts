@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 
 import { missingTool } from "../../support/tools.js";
@@ -112,9 +112,9 @@ describe.skipIf(missingTool("python3"))("Python build: project files", () => {
         )
         .map(([start, parts, end]) => start + parts.join("/") + end);
       const { run, write } = open({});
-      for (const [index, line] of fc
-        .sample(pattern, { seed: 1, numRuns: 100 })
-        .entries()) {
+      for (const [index, line] of (
+        await fc.sample(pattern, { seed: 1, numRuns: 100 })
+      ).entries()) {
         const files = ["a.txt", "b", "a/b.txt", "a/b/a", "c/a/a.txt"];
         write(empty(files.map((file) => `${index}/${file}`)));
         write({ [`${index}/.gitignore`]: line });
