@@ -26,8 +26,9 @@ def _omitted(lines: Iterable[str], version: str) -> Iterator[str]:
 
 
 def _supports(package: metadata.Distribution, version: str) -> bool:
+    required = package.metadata.get_all("Requires-Python") or []
     try:
-        specifiers = SpecifierSet(package.metadata.get("Requires-Python", ""))
+        specifiers = SpecifierSet(",".join(required))
     except InvalidSpecifier:
         return True
     return f"{version}.99" in specifiers
@@ -35,8 +36,9 @@ def _supports(package: metadata.Distribution, version: str) -> bool:
 
 def main(version: str, *lines: str) -> None:
     packages = {canonicalize_name(each.name): each for each in metadata.distributions()}
-    requirements = {name: each.requires or [] for name, each in packages.items()}
-    requirements["the project"] = list(lines)
+    requirements = {"the project": list(lines)}
+    for each in packages.values():
+        requirements[each.name] = each.requires or []
     for owner, required in sorted(requirements.items()):
         for name in sorted(set(_omitted(required, version)) - packages.keys()):
             print(f"{owner} also needs {name}")

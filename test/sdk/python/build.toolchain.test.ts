@@ -371,6 +371,9 @@ describe("sdk/python/build", { timeout: TIMEOUT_MS }, () => {
       expect(log).toMatch(
         /note: the module uses pydantic .* selected 2\.9\.2/u,
       );
+      expect(log).toMatch(
+        /note: the module uses protobuf 7\.36\.2.* selected 5\.27\.2\n/u,
+      );
       expect(log).toContain(
         "note: the module contains these data files: function/templates/bucket.yaml\n",
       );

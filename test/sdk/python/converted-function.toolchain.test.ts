@@ -174,7 +174,7 @@ describe.skipIf(missingPythonTools())("sdk/python/converted-function", () => {
     expect(buildOutput).toMatch(/^note: .*warmup\.json.* in module\.py/mu);
   });
 
-  it("edits no file, and reports the protobuf version that it replaces", async () => {
+  it("edits no file, and has the SDK's protobuf version", async () => {
     const { output } = await shell(
       `diff -r -x __pycache__ -x .env -x crossplane -x warmup.json "${SOURCE}" .`,
       project,
@@ -192,9 +192,7 @@ describe.skipIf(missingPythonTools())("sdk/python/converted-function", () => {
         "wasmfn.yaml",
       ].map((name) => `Only in .: ${name}`),
     );
-    expect(buildOutput).toMatch(
-      /note: the module uses protobuf 7\.36\.2.* selected 7\.35\.0\n/u,
-    );
+    expect(buildOutput).not.toContain("note: the module uses protobuf");
   });
 
   it("returns the same response as the function's native gRPC server", async () => {
