@@ -17,7 +17,7 @@ import {
   objectOr,
   withLayer,
 } from "./image.mjs";
-import { sharedLibraries } from "./shared-libraries.mjs";
+import { placeLibraries, sharedLibraries } from "./shared-libraries.mjs";
 import { readTar } from "./tar-reader.mjs";
 import { XpkgError } from "./xpkg-error.mjs";
 
@@ -150,10 +150,10 @@ function ownBase(root, architecture) {
     process.execPath,
     ...NATIVE_FILES.map((name) => path.join(root, name)),
   ];
-  const libraries = new Set(programs.flatMap(sharedLibraries));
+  const libraries = placeLibraries(programs.flatMap(sharedLibraries));
   const files = withDirectories([
     fileEntry(OWN_NODE, process.execPath),
-    ...[...libraries].map((file) => fileEntry(file.slice(1), file)),
+    ...[...libraries].map(([place, file]) => fileEntry(place.slice(1), file)),
     { path: "etc/passwd", mode: 0o644, bytes: Buffer.from(PASSWD) },
     { path: "etc/group", mode: 0o644, bytes: Buffer.from(GROUP) },
   ]);

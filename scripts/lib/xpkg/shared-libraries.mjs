@@ -1,4 +1,5 @@
 import { spawnSync } from "node:child_process";
+import { posix } from "node:path";
 
 import { XpkgError } from "./xpkg-error.mjs";
 
@@ -36,4 +37,24 @@ export function librariesIn(text) {
     const found = /^\s(?:\S+ => )?(?<path>\/\S+) \(0x[0-9a-f]+\)$/.exec(line);
     return found?.groups?.["path"] ?? [];
   });
+}
+
+/**
+ * Chooses each library's path in an image. The image has no ld.so.cache, so the dynamic linker
+ * searches only its default directories. libc's directory is one of them.
+ *
+ * @param {readonly string[]} libraries absolute paths on this machine
+ * @returns {Map<string, string>} the path on this machine for each path in the image
+ */
+export function placeLibraries(libraries) {
+  const libc = libraries.find((file) => posix.basename(file) === "libc.so.6");
+  return new Map(
+    libraries.map((file) => {
+      const name = posix.basename(file);
+      // A program names its dynamic linker by its path.
+      return libc === undefined || name.startsWith("ld-")
+        ? [file, file]
+        : [posix.join(posix.dirname(libc), name), file];
+    }),
+  );
 }

@@ -19,7 +19,10 @@ import {
   withLayer,
 } from "../../../scripts/lib/xpkg/image.mjs";
 import { runtimeImage } from "../../../scripts/lib/xpkg/runtime-image.mjs";
-import { librariesIn } from "../../../scripts/lib/xpkg/shared-libraries.mjs";
+import {
+  librariesIn,
+  placeLibraries,
+} from "../../../scripts/lib/xpkg/shared-libraries.mjs";
 import {
   type ReadEntry,
   readTar,
@@ -232,6 +235,17 @@ describe("scripts/lib/xpkg/shared-libraries", () => {
       "/lib/x86_64-linux-gnu/libdl.so.2",
       "/lib/x86_64-linux-gnu/libc.so.6",
       "/lib64/ld-linux-x86-64.so.2",
+    ]);
+  });
+
+  it("moves a library that only ld.so.cache finds to libc's directory", () => {
+    const linker = "/lib64/ld-linux-x86-64.so.2";
+    const libraries = ["/opt/gcc/libatomic.so.1", "/lib/x/libc.so.6", linker];
+
+    expect([...placeLibraries(libraries)]).toEqual([
+      ["/lib/x/libatomic.so.1", "/opt/gcc/libatomic.so.1"],
+      ["/lib/x/libc.so.6", "/lib/x/libc.so.6"],
+      [linker, linker],
     ]);
   });
 

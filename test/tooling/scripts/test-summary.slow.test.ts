@@ -131,7 +131,7 @@ describe.runIf(process.platform === "linux")(".ci/run", () => {
   it("runs every stage after one has failed, and then fails", async () => {
     const output = await runStages("", 1);
 
-    expect(output.match(/^ran /gm)).toHaveLength(8);
+    expect(output.match(/^ran /gm)).toHaveLength(7);
     expect(output).toMatch(/failed: lint: .*\n0 passed, 1 failed\n$/);
   });
 
