@@ -235,7 +235,7 @@ impl Reader {
         }
         let mut entries = HashMap::with_capacity(count);
         let mut end = SEAL_BYTES as u64;
-        for record in index.chunks_exact(RECORD_BYTES) {
+        for record in index.as_chunks::<RECORD_BYTES>().0 {
             let (key, rest) = record.split_first_chunk()?;
             let (hash, length) = rest.split_first_chunk()?;
             let entry = Entry {

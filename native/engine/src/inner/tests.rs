@@ -102,7 +102,7 @@ impl Guest<'_> {
         let mut resolve = Resolve::default();
         let package = resolve.push_source("test.wit", WORLD_WIT).unwrap();
         let world = resolve.select_world(&[package], Some("function")).unwrap();
-        embed_component_metadata(&mut module, &resolve, world, self.encoding).unwrap();
+        embed_component_metadata(&mut module, &resolve, world, self.encoding, false).unwrap();
         ComponentEncoder::default()
             .module(&module)
             .unwrap()
@@ -258,7 +258,9 @@ fn is_never_mistaken_about_the_wiring() {
         let at = places[random.below(places.len())];
         mutated[at] = u8::try_from(random.below(256)).unwrap();
 
-        if mutated != component && find(&mutated).is_some() {
+        // Several interfaces export this one type, so an alias may name any of them.
+        let is_same_type = mutated[at + 1..].starts_with(b"\x0doutput-stream");
+        if mutated != component && !is_same_type && find(&mutated).is_some() {
             // The pre-check refuses these before anybody looks for a module inside.
             let mut validator = Validator::new_with_features(WasmFeatures::all());
             let byte = mutated[at];
