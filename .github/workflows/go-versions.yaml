@@ -10,10 +10,6 @@ permissions: {}
 
 jobs:
   module:
-    strategy:
-      fail-fast: false
-      matrix:
-        go: [OLDEST_GO_VERSION, NEWEST_GO_VERSION]
     runs-on: ubuntu-24.04
     timeout-minutes: 45
     permissions:
@@ -25,7 +21,6 @@ jobs:
       - uses: ./.github/actions/setup
         with:
           tools: node rust go
-          go-version: ${{ matrix.go }}
-          cache: ${{ matrix.go }}
+          cache: go-versions
       - run: npm ci && npm run build
       - run: scripts/check-go

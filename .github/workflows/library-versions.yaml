@@ -22,8 +22,6 @@ jobs:
       - uses: ./.github/actions/setup
         with:
           tools: node rust go
-          # The newest client-go usually requires the newest Go.
-          go-version: NEWEST_GO_VERSION
           cache: library-versions
       - run: |
           apt-get update

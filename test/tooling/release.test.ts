@@ -77,14 +77,11 @@ describe("tooling/release", () => {
   );
 
   it.each(["docs/go.md", "sdk/go/builder/build_standard_library.go"])(
-    "checks the oldest and the newest Go that %s claims",
+    "tests the Go that %s claims",
     (file) => {
-      const [, oldest, newest = oldest] =
-        /supports Go (1\.\d+)(?: to (1\.\d+))?/u.exec(textOf(file));
+      const [, version] = /supports Go (1\.\d+)/u.exec(textOf(file));
 
-      expect(textOf(".ci/versions")).toContain(
-        `OLDEST_GO_VERSION=${oldest}\nNEWEST_GO_VERSION=${newest}\n`,
-      );
+      expect(textOf(".ci/versions")).toContain(`\nGO_VERSION=${version}\n`);
     },
   );
 

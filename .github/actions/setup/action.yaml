@@ -5,9 +5,6 @@ inputs:
   tools:
     description: Any of node, rust, go and helm.
     default: node
-  go-version:
-    description: The variable of .ci/versions that has Go's version.
-    default: GO_VERSION
   cache:
     description: The name of this job's build cache. Jobs that build a release's artifacts have none.
     default: ""
@@ -30,7 +27,8 @@ runs:
     - if: contains(inputs.tools, 'go')
       uses: actions/setup-go@924ae3a1cded613372ab5595356fb5720e22ba16 # v6.5.0
       with:
-        go-version: ${{ env[inputs.go-version] }}
+        go-version: ${{ env.GO_VERSION }}
+        check-latest: true
         cache: false
     - if: contains(inputs.tools, 'helm')
       uses: azure/setup-helm@dda3372f752e03dde6b3237bc9431cdc2f7a02a2 # v5.0.0
