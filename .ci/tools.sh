@@ -3,6 +3,7 @@
 source .ci/versions
 
 # The tests start their own registries, so the state of the docker-registry service does not matter.
+# Debian's Python 3.11 builds the functions that cannot use the latest version.
 readonly DEBIAN_PACKAGES=(clang lld wasi-libc libclang-rt-14-dev-wasm32 openssl docker-registry skopeo
   python3-venv python3-dev shellcheck jq iproute2)
 

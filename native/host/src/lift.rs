@@ -2,7 +2,7 @@
 //! same bounds, in the same order, with the same sentences.
 
 use wasmtime::component::Val;
-use wasmtime::{Result, bail};
+use wasmtime::{Result, Trap, bail};
 
 /// Reads values from a guest's memory, and counts what they take on the host.
 pub struct Lift<'a> {
@@ -80,10 +80,7 @@ impl<'a> Lift<'a> {
 
     fn spend(&mut self, bytes: usize) -> Result<()> {
         let Some(left) = self.fuel.checked_sub(bytes) else {
-            bail!(
-                "too much data is being copied between the host and the guest: \
-                 fuel allocated for hostcalls has been exhausted"
-            );
+            bail!(Trap::HostcallFuelExhausted);
         };
         self.fuel = left;
         Ok(())

@@ -16,8 +16,8 @@ import { componentWith } from "../../support/hostile-modules.js";
 import { nestTypes } from "../../support/wasm-binary.js";
 
 /**
- * Parsers recurse into nested types, so a module of a few kilobytes can overflow a thread's stack
- * and crash its process.
+ * Parsers recurse into nested types, so without a limit, a module of a few kilobytes overflows a
+ * thread's stack and crashes its process.
  */
 describe("engine/compile/nested-types", () => {
   let engine: TestEngine;
@@ -46,7 +46,7 @@ describe("engine/compile/nested-types", () => {
     },
   );
 
-  it("reports the compiler's stack overflow and caches the failure", async () => {
+  it("reports the nesting, and caches the failure", async () => {
     const module = await engine.write(nestTypes("component", 200_000));
 
     const first = await timed(engine.engine.load(module, scope()));
@@ -56,8 +56,7 @@ describe("engine/compile/nested-types", () => {
 
     expect(first.outcome).toMatchObject({
       reason: {
-        message: `module ${module.description} cannot be loaded: it could not be checked: it crashed the compiler`,
-        detail: "SIGABRT: thread 'main' has overflowed its stack",
+        message: expect.stringContaining("component type nesting is too deep"),
       },
     });
     expect(again.outcome).toMatchObject({ reason: { code: "module-invalid" } });

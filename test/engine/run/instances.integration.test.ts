@@ -48,14 +48,14 @@ describe("engine/run/instances", () => {
 
   it.each([
     {
-      name: "1,000 instances of 10,000 globals",
-      text: manyInstances(10_000, 1_000),
-      want: /instances count exceeds limit of 1000/,
+      name: "4,096 instances of 10,000 globals",
+      text: manyInstances(10_000, 4_096),
+      want: /instances count exceeds limit of 4096/,
     },
     {
       name: "50,000 empty instances",
       text: manyInstances(0, 50_000),
-      want: /instances count exceeds limit of 1000/,
+      want: /instances count exceeds limit of 4096/,
     },
     {
       name: "10,001 globals",
@@ -84,9 +84,9 @@ describe("engine/run/instances", () => {
     },
   );
 
-  it("traps at the 101st of 990 instances with 10,000 globals each", async () => {
+  it("traps at the 101st of 4,090 instances with 10,000 globals each", async () => {
     const lease = await engine.load(
-      await assembleText(manyInstances(10_000, 990)),
+      await assembleText(manyInstances(10_000, 4_090)),
     );
     const resident = watchResident();
 
