@@ -5,6 +5,14 @@ const nodeFlags = [...process.execArgv, process.env["NODE_OPTIONS"] ?? ""];
 if (!nodeFlags.some((flag) => flag.includes("--inspect")))
   process.on("SIGUSR1", () => undefined);
 
+// npm only warns about `engines`, and the libraries would fail with an unrelated error.
+if (Number.parseInt(process.versions.node) < 26) {
+  process.stderr.write(
+    `function-wasm: Node is too old: expected 26 or newer, found ${process.versions.node}\n`,
+  );
+  process.exit(2);
+}
+
 /**
  * Loads the program. Prints a one-line error if the process runs out of file descriptors while
  * loading.

@@ -1,11 +1,30 @@
+import { spawnSync } from "node:child_process";
+
 import { describe, expect, it } from "vitest";
 
+import { root } from "../support/committed-files.js";
 import { runCli } from "../support/harness/command.js";
 
 /** Runs the built program. */
 const run = (...argv: string[]) => runCli(argv);
 
 describe("cli/program", () => {
+  it("names the Node that it needs", () => {
+    const older =
+      'data:text/javascript,Object.defineProperty(process.versions, "node", { value: "24.1.0" })';
+
+    expect(
+      spawnSync(process.execPath, ["--import", older, "dist/main.js", "-h"], {
+        cwd: root,
+        encoding: "utf8",
+      }),
+    ).toMatchObject({
+      status: 2,
+      stderr:
+        "function-wasm: Node is too old: expected 26 or newer, found 24.1.0\n",
+    });
+  });
+
   it("suggests the closest command for a typo", async () => {
     expect(await run("validat", "f.yaml", "--xr", "x.yaml")).toEqual({
       code: 2,
