@@ -7,7 +7,7 @@ import { expect, it } from "vitest";
 
 import { root, textOf } from "../support/committed-files.js";
 
-const RECORD = { format: 6, sources: "72ee480c1e40c6e3" };
+const RECORD = { format: 6, sources: "a00437150be6e8f2" };
 
 /** The code that rewrites a module, takes its snapshot, or lays out its artifact. */
 const SOURCES = {

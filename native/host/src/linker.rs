@@ -93,6 +93,10 @@ pub fn is_known_component_import(name: &str) -> bool {
     ) {
         return true;
     }
+    // componentize-py leaves these types in its components. The linker defines nothing for them.
+    if matches!(name, "componentize-py:init/types" | "symbols") {
+        return true;
+    }
     let Some((interface, version)) = name.split_once('@') else {
         return false;
     };

@@ -13,6 +13,7 @@ import {
 } from "../../support/engine.js";
 import { assembleText, guest } from "../../support/guests.js";
 import {
+  componentWith,
   htmlPage,
   precompiledFile,
   wrongImportModule,
@@ -201,6 +202,20 @@ describe("engine/compile/shapes", () => {
     },
   ])("refuses $name, without compiling it", async ({ guest, want }) => {
     await expectRefused(guest, want);
+  });
+
+  it("accepts componentize-py's types, but provides nothing under their names", async () => {
+    const load = async (definitions: string) =>
+      engine.load(await assembleText(componentWith(definitions)));
+
+    const lease = await load(`
+      (import "componentize-py:init/types" (instance $types
+        (type $record (record (field "count" u32))) (export "symbols" (type (eq $record)))))
+      (alias export $types "symbols" (type $symbols))
+      (import "symbols" (type (eq $symbols)))`);
+
+    expect(messages(await engine.run(lease))).toEqual([]);
+    await expect(load('(import "symbols" (func))')).rejects.toThrow("symbols");
   });
 
   const fdWrite =

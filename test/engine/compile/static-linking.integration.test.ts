@@ -13,7 +13,7 @@ import { assembleText } from "../../support/guests.js";
  * module and a fixup module. It logs a line, and returns a result whose message has one letter for
  * each way of accessing a library. It traps on a non-empty request.
  */
-function component({ library = "", end = "" } = {}) {
+function component({ library = "", fixup = "", end = "" } = {}) {
   const sharedLibrary = (name, letter) => `
     (core module $${name}
       (import "env" "memory" (memory 1))
@@ -85,8 +85,11 @@ function component({ library = "", end = "" } = {}) {
     (core module $fixup
       (import "" "log" (func $log (param i32 i32 i32 i32 i32)))
       (import "" "table" (table 1 1 funcref))
-      (elem (i32.const 0) func $log))
-    (core instance (instantiate $fixup
+      (import "env" "table" (table $shared 1 funcref))
+      (import "first" "next" (func $next (result i32)))
+      (elem (i32.const 0) func $log)
+      ${fixup})
+    (core instance (instantiate $fixup (with "env" (instance $main)) (with "first" (instance $first))
       (with "" (instance (export "log" (func $log)) (export "table" (table $shim "table"))))))
     ${end}
     (func (export "run") (param "request" (list u8)) (result (result (list u8) (error string)))
@@ -99,6 +102,8 @@ const lastModule = (content) => `
   (core module $last ${content})
   (core instance (instantiate $last (with "env" (instance $main)) (with "shim" (instance $shim))
     (with "host" (instance (export "random" (func $late))))))`;
+
+const REPLACE_ENTRY = "(elem (table $shared) (i32.const 5) func $next)";
 
 // `run` has no name, so a backtrace shows its index, which linking changes.
 const LINKED = "crash-second < function 9";
@@ -119,6 +124,33 @@ describe("engine/compile/static-linking", () => {
         (func $z (result i32) (i32.const 122)) (elem (i32.const 5) func $z)`),
       want: "bczMm1",
       frame: LINKED,
+    },
+    {
+      with: "a fixup that also fills the libraries' table, and has unused code",
+      fixup: `(func (drop (call $next))) ${REPLACE_ENTRY}`,
+      want: "bcdMm1",
+      frame: LINKED,
+    },
+    {
+      with: "a module that overwrites a fixup's entry in the libraries' table",
+      fixup: REPLACE_ENTRY,
+      end: lastModule(`(import "env" "table" (table 1 funcref))
+        (func $z (result i32) (i32.const 122)) (elem (i32.const 5) func $z)`),
+      want: "bczMm1",
+      frame: UNCHANGED,
+    },
+    {
+      with: "a fixup that has a start function",
+      fixup: "(func $start (drop (call $next))) (start $start)",
+      want: "cdnMm1",
+      frame: UNCHANGED,
+    },
+    {
+      with: "a fixup that puts its own function in a table",
+      fixup:
+        "(func $z (result i32) (i32.const 122)) (elem (table $shared) (i32.const 5) func $z)",
+      want: "bczMm1",
+      frame: UNCHANGED,
     },
     {
       with: "a start function",

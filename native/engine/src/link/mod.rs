@@ -7,15 +7,16 @@
 //! The result is validated and compiled like any other WebAssembly, so the sandbox does not depend on this
 //! transformation being correct.
 
+mod fixup;
 mod items;
 mod module;
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::HashMap;
 
 use wasm_encoder::reencode::{self, Reencode, ReencodeComponent};
 use wasm_encoder::{
     Alias, CanonicalFunctionSection, Component, ComponentAliasSection, ComponentSection as _,
-    ComponentSectionId, InstanceSection, ModuleArg, ModuleSection, RawSection,
+    InstanceSection, Module, ModuleArg, ModuleSection,
 };
 use wasmparser::{
     CanonicalFunction, ComponentAlias, ComponentExternalKind, ComponentInstance, ComponentType,
@@ -23,6 +24,7 @@ use wasmparser::{
 };
 
 use crate::sections::{bytes_in, raw, renumberable_sections_of, sections_of};
+use fixup::split_fixup;
 use items::{Item, Kind, PerKind, next};
 use module::LinkedModule;
 
@@ -58,9 +60,8 @@ struct Linker<'a> {
     linked: LinkedModule<'a>,
     /// Set once the linked module is instantiated: the instance, and the number of its imports.
     linked_instance: Option<(u32, usize)>,
-    /// `wit-component`'s fixup modules put the host functions that use the guest's memory in a table. They
-    /// stay separate, because those functions exist only after the linked instance.
-    fixups: Vec<&'a [u8]>,
+    /// What remains of the fixup modules.
+    fixups: Vec<Module>,
     fixup_tables: Vec<Item>,
 
     /// The sections that follow the modules.
@@ -124,24 +125,15 @@ impl<'a> Linker<'a> {
         if !is_fixup {
             return self.linked.add(bytes, sections, &imports);
         }
-        let only_fills_tables = sections.iter().all(|section| {
-            matches!(
-                section,
-                Payload::TypeSection(_)
-                    | Payload::ImportSection(_)
-                    | Payload::ElementSection(_)
-                    | Payload::CustomSection(_)
-            )
-        });
-        only_fills_tables.then_some(())?;
-        let items = imports.iter().map(|(_, item)| *item);
-        self.fixup_tables
-            .extend(items.filter(|item| item.kind() == Kind::Table));
-        self.fixups.push(bytes);
-        let named = imports
+        let fixup = split_fixup(bytes, &sections, &imports)?;
+        self.linked.fill_tables(fixup.fills);
+        let tables = fixup
+            .imports
             .iter()
-            .map(|(import, item)| (import.module, import.name.to_owned(), *item));
-        self.instantiate(u32::try_from(self.fixups.len()).ok()?, named.collect());
+            .filter(|item| item.kind() == Kind::Table);
+        self.fixup_tables.extend(tables);
+        self.fixups.push(fixup.module);
+        self.instantiate(u32::try_from(self.fixups.len()).ok()?, &fixup.imports);
         Some(HashMap::new())
     }
 
@@ -212,11 +204,9 @@ impl<'a> Linker<'a> {
             return *index;
         }
         let (instance, _) = self.linked_instance.unwrap_or_else(|| {
-            let imports = self.linked.imports().enumerate();
-            let named: Vec<_> = imports.map(|(n, item)| ("", n.to_string(), item)).collect();
-            let count = named.len();
-            let instance = self.instantiate(LINKED_MODULE, named);
-            *self.linked_instance.insert((instance, count))
+            let imports: Vec<_> = self.linked.imports().collect();
+            let instance = self.instantiate(LINKED_MODULE, &imports);
+            *self.linked_instance.insert((instance, imports.len()))
         });
         let name = self.linked.export(item);
         self.write_alias(Alias::CoreInstanceExport {
@@ -235,22 +225,21 @@ impl<'a> Linker<'a> {
             .append_to_component(&mut self.output);
     }
 
-    /// Writes an instantiation, given the module name, field name and item of each import.
-    fn instantiate(&mut self, module: u32, imports: Vec<(&str, String, Item)>) -> u32 {
-        let mut namespaces = BTreeMap::<_, Vec<_>>::new();
-        for (namespace, name, item) in &imports {
-            let export = (name.as_str(), item.kind().into(), self.output_index(*item));
-            namespaces.entry(*namespace).or_default().push(export);
-        }
-        let mut section = InstanceSection::new();
-        let mut arguments = Vec::new();
-        for (namespace, exports) in namespaces {
-            section.export_items(exports);
-            let instance = next(&mut self.output_instances);
-            arguments.push((namespace, ModuleArg::Instance(instance)));
-        }
-        section
-            .instantiate(module, arguments)
+    /// Writes an instantiation of a module whose n-th import is named `""` `"n"`.
+    fn instantiate(&mut self, module: u32, imports: &[Item]) -> u32 {
+        let exports: Vec<_> = imports
+            .iter()
+            .enumerate()
+            .map(|(n, item)| (n.to_string(), item.kind(), self.output_index(*item)))
+            .collect();
+        let argument = ModuleArg::Instance(next(&mut self.output_instances));
+        InstanceSection::new()
+            .export_items(
+                exports
+                    .iter()
+                    .map(|(name, kind, index)| (name, (*kind).into(), *index)),
+            )
+            .instantiate(module, [("", argument)])
             .append_to_component(&mut self.output);
         next(&mut self.output_instances)
     }
@@ -268,9 +257,8 @@ impl<'a> Linker<'a> {
         }
         let mut component = Component::new();
         component.section(&ModuleSection(&linked.encode()?));
-        for data in &self.fixups {
-            let id = ComponentSectionId::CoreModule.into();
-            component.section(&RawSection { id, data });
+        for module in &self.fixups {
+            component.section(&ModuleSection(module));
         }
         let mut bytes = component.finish();
         bytes.extend_from_slice(&self.output);

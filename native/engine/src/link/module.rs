@@ -5,7 +5,7 @@ use std::ops::Range;
 
 use wasm_encoder::reencode::{self, Reencode, utils};
 use wasm_encoder::{
-    CodeSection, ConstExpr, DataCountSection, DataSection, ElementSection, EntityType,
+    CodeSection, ConstExpr, DataCountSection, DataSection, ElementSection, Elements, EntityType,
     ExportSection, FunctionSection, GlobalSection, ImportSection, MemorySection, Module, NameMap,
     NameSection, TableSection, TypeSection,
 };
@@ -29,10 +29,19 @@ pub(super) struct LinkedModule<'a> {
     types: u32,
     elements: u32,
     data: u32,
+    /// Element segments that follow those of all parts.
+    fills: Vec<TableFill>,
     /// The tables that its element segments fill.
     pub(super) filled_tables: HashSet<Item>,
     /// Whether a part fills a table of another one, as a shared library does.
     pub(super) has_shared_library: bool,
+}
+
+/// An element segment with functions of the linked module.
+pub(super) struct TableFill {
+    pub(super) table: Item,
+    pub(super) offset: i32,
+    pub(super) functions: Vec<Item>,
 }
 
 /// One of the original modules, and the location of its items in the linked module.
@@ -48,13 +57,15 @@ struct Part<'a> {
 }
 
 impl<'a> LinkedModule<'a> {
-    /// Adds a module, and returns its exports. `None` for a module with a start function or tags.
+    /// Adds a module, and returns its exports. `None` for a module with a start function or tags, and
+    /// after [`Self::fill_tables`] has added segments, which the module could overwrite.
     pub(super) fn add(
         &mut self,
         bytes: &'a [u8],
         sections: Vec<Payload<'a>>,
         imports: &[(Import<'a>, Item)],
     ) -> Option<HashMap<&'a str, Item>> {
+        self.fills.is_empty().then_some(())?;
         let mut part = Part::default();
         for (import, item) in imports {
             part.items.push(*item);
@@ -108,6 +119,12 @@ impl<'a> LinkedModule<'a> {
         Some(exports)
     }
 
+    pub(super) fn fill_tables(&mut self, fills: Vec<TableFill>) {
+        self.filled_tables
+            .extend(fills.iter().map(|fill| fill.table));
+        self.fills.extend(fills);
+    }
+
     /// Its imports, in order. The n-th is named `""` `"n"`.
     pub(super) fn imports(&self) -> impl ExactSizeIterator<Item = Item> {
         self.imports.iter().map(|(item, _)| *item)
@@ -131,6 +148,14 @@ impl<'a> LinkedModule<'a> {
             for section in &part.sections {
                 renumbering.append(section, &mut merged).ok()?;
             }
+        }
+        for fill in &self.fills {
+            let functions = fill.functions.iter().map(|item| self.index(*item));
+            merged.elements.active(
+                Some(self.index(fill.table)?),
+                &ConstExpr::i32_const(fill.offset),
+                Elements::Functions(functions.collect::<Option<Vec<_>>>()?.into()),
+            );
         }
         let mut imports = ImportSection::new();
         for (index, (_, ty)) in self.imports.iter().enumerate() {
