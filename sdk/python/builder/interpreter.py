@@ -20,7 +20,7 @@ from .files import source_files
 SUPPORT = Path(__file__).parent.parent
 WASMTIME_TOOL = Path(__file__).with_name("wasmtime_tool.py")
 # componentize-py links the files with this suffix that it finds on the Python path.
-SUFFIX = ".cpython-314-wasm32-wasi.so"
+SUFFIX = ".cpython-315-wasm32-wasi.so"
 IMPORT_PATHS = {"protobuf": "google/_upb/_message", "pydantic-core": "_pydantic_core"}
 _TASK = "build the Python interpreter"
 
@@ -113,6 +113,8 @@ def _build(
             _TASK,
             *(installed.root / "bin/componentize-py", "--quiet"),
             *("--wit-path", SUPPORT / "wit", "--world", "function"),
+            # The default name, `wit`, would hide a function's package of that name.
+            *("--bindings-module", "wit_world"),
             *("componentize", "wasmfn_interpreter", "--output", target.wasm),
             f"--python-path={work}",
             # componentize-py appends this environment's packages to the path.

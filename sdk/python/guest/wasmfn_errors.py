@@ -83,7 +83,7 @@ def _in_project(error: BaseException) -> Denial | None:
             return wasmfn_missing_files.in_project(error)
         case OverflowError() if _C_INTEGER.search(message):
             return _INTEGERS
-        case ValueError() if message.startswith("unsupported hash type "):
+        case ValueError() if message.startswith("unsupported hash algorithm "):
             if (name := message.split()[-1].lower()) in wasmfn_build.NATIVE_HASHES:
                 return Denial("apis", f"hashlib lacks {name}: a module has no OpenSSL")
     return None

@@ -8,7 +8,8 @@ from typing import Any, NamedTuple
 import wasmfn_denials
 import wasmfn_log
 from componentize_py_types import Err
-from wit_world.imports import outgoing_handler, streams, types
+from wit_world.imports.wasi.http_v0_2 import outgoing_handler, types
+from wit_world.imports.wasi.io_v0_2 import streams
 
 Headers = list[tuple[str, bytes]]
 

@@ -27,7 +27,7 @@ _MODULE_DENIALS = {
     "_ssl": wasmfn_denials.SOCKETS,
     "multiprocessing": wasmfn_denials.PROCESSES,
 }
-_LACKS = "Python 3.14 for WebAssembly lacks it"
+_LACKS = "Python 3.15 for WebAssembly lacks it"
 _METADATA = Denial(
     "files", "package metadata exists only at build time: read it in top-level code"
 )

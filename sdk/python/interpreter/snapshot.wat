@@ -5,7 +5,7 @@
 (module
   (@dylink.0
     (mem-info (memory 80 0))
-    (needed "libc.so" "libpython3.14.so"))
+    (needed "libc.so" "libpython3.15.so"))
 
   (import "env" "memory" (memory 1))
   (import "env" "__memory_base" (global $data i32))
@@ -16,7 +16,6 @@
   (import "env" "fclose" (func $fclose (param i32) (result i32)))
   (import "env" "fopen" (func $fopen (param i32 i32) (result i32)))
   (import "env" "fwrite" (func $fwrite (param i32 i32 i32 i32) (result i32)))
-  (import "wasi_snapshot_preview1" "reset_adapter_state" (func $reset_adapter_state))
 
   (data (global.get $data)
     "w\00"                                                 ;; at offset 0
@@ -28,7 +27,6 @@
     (if (result i32) (call $load)
       (then
         ;; As componentize-py does, forget the handles of the build's files and streams.
-        (call $reset_adapter_state)
         (call $reset_preopens)
         (call $write_memory))
       (else (i32.const 0))))

@@ -9,11 +9,14 @@ import os
 import sys
 from typing import Any
 
+import wit_world
+
 _app: Any = None
 
 
-class WitWorld:
-    """The exports of wit/world.wit. componentize-py looks for this name."""
+@wit_world.guest
+class Exports:
+    """The exports of wit/world.wit."""
 
     def run(self, data: bytes) -> bytes:
         return _app.run(data)

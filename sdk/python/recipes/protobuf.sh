@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Builds protobuf's C extension (upb) for the CPython 3.14 in componentize-py.
+# Builds protobuf's C extension (upb) for the CPython 3.15 in componentize-py.
 # Usage, in the unpacked source package: protobuf.sh <output file> <include folder of CPython 3.11 or newer>
 set -euo pipefail
 

@@ -1,9 +1,9 @@
 #!/usr/bin/env bash
-# Builds pydantic's Rust extension for the CPython 3.14 in componentize-py.
+# Builds pydantic's Rust extension for the CPython 3.15 in componentize-py.
 # Usage, in the unpacked source package: pydantic-core.sh <output file>
 set -euo pipefail
 
-printf '%s\n' implementation=CPython version=3.14 shared=true abi3=false pointer_width=32 \
+printf '%s\n' implementation=CPython version=3.15 shared=true abi3=false pointer_width=32 \
   suppress_build_script_link_lines=true >pyo3.txt
 export PYO3_CONFIG_FILE=$PWD/pyo3.txt PYO3_BUILD_EXTENSION_MODULE=1 CARGO_TARGET_DIR=$PWD/target
 export CARGO_PROFILE_RELEASE_LTO=off CARGO_PROFILE_RELEASE_OPT_LEVEL=s CARGO_PROFILE_RELEASE_CODEGEN_UNITS=4

@@ -168,21 +168,15 @@ describe.skipIf(["python3", "uv", "poetry"].some(missingTool))(
       );
     });
 
-    it("warns about packages that suit only a newer Python than the module's", async () => {
-      const { run } = open({
-        ...MODELS,
-        "models/backend.py": MODELS["models/backend.py"].replace(
-          "Name: models",
-          String.raw`Name: models\nRequires-Python: >=3.15\nRequires-Dist: backport; python_version < '3.15'\nRequires-Dist: old; python_version < '3.14'`,
-        ),
-        "fn/requirements.txt": "../models\nacme; python_version == '3.14'\n",
-      });
+    it("leaves the user's .venv on its own Python", async () => {
+      const { run } = open({ "fn/requirements.txt": "acme" });
+      const install = INSTALL.replace(".venv-module", ".venv");
+      await run("/usr/bin/python3.11 -m venv --without-pip fn/.venv");
 
-      expect((await run(INSTALL)).match(/(?<=3\.14, where )[^:]+/gu)).toEqual([
-        "models also needs backport",
-        "the project also needs acme",
-        "models 1 is not supported",
-      ]);
+      expect(await run(install, 1)).toMatch(
+        /\.venv has Python 3\.11, but the build uses 3\.\d+: write 3\.11 to \.python-version/u,
+      );
+      expect(await run("fn/.venv/bin/python --version")).toContain(" 3.11.");
     });
 
     it("moves an environment to the Python of .python-version", async () => {
