@@ -882,12 +882,14 @@ ${name}:
     it("refuses a forbid for every action only in a step that never evaluates it", async () => {
       const forbid =
         'forbid (principal, action, resource) when { principal.namespace == "a" };';
+      const forKinds = forbid.replace("resource)", "resource is Kind)");
       const codeOf = async (fields: object) =>
         (await warningsOf([step(ociInput({ ref: pinned }, fields))])).code;
       const permit =
         'permit (principal, action == Action::"grantEgress", resource);';
 
       expect(await codeOf({ compositionPolicy: forbid })).toBe(1);
+      expect(await codeOf({ compositionPolicy: forbid + forKinds })).toBe(0);
       expect(await codeOf({ compositionPolicy: forbid + permit })).toBe(0);
       expect(
         await codeOf({ compositionPolicy: forbid, profile: "restricted" }),
