@@ -57,6 +57,6 @@ jobs:
           config: kind.yaml
       - name: install Crossplane
         run: |
-          helm install crossplane crossplane --repo https://charts.crossplane.io/stable --version 2.3.4 \
+          helm install crossplane crossplane --repo https://charts.crossplane.io/stable --version 2.5.0 \
             --namespace crossplane-system --create-namespace --wait
       - run: npm run test:cluster -- --kubeconfig "$HOME/.kube/config" --registry "$REGISTRY" --insecure-registry

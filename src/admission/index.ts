@@ -92,10 +92,14 @@ export {
   type ObjectIdentity,
 } from "./policy/desired-change.js";
 export type {
+  ReceivedObject,
   RequiredObject,
+} from "./policy/required-objects.js";
+export type {
   RequiredResource,
   Selectors,
 } from "./policy/required-resources.js";
+export type { RequirementRefusal } from "./policy/step-requirements.js";
 export { NO_GRANTS, type Grants } from "./policy/grant.js";
 export {
   compileOperatorPolicy,

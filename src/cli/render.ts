@@ -235,6 +235,8 @@ async function render(
       );
       throw outcome.failure;
     }
+    for (const [at, { request }] of outcome.requests.entries())
+      if (steps[at]) await local?.checkUnmatched(steps[at], request);
     report(read, outcome, context);
   } finally {
     await client.close();

@@ -11,7 +11,9 @@ finds nothing under `helm template`, which Argo CD uses.
 {{- $annotations := default dict .metadata.annotations }}
 {{- $release := list (get $annotations "meta.helm.sh/release-namespace") (get $annotations "meta.helm.sh/release-name") }}
 {{- $isOwn := or (eq .metadata.name $v.name) (deepEqual $release (list $.Release.Namespace $.Release.Name)) }}
-{{- if and (not $isOwn) (not .spec.skipDependencyResolution) (eq $repository (regexReplaceAll $tagAndDigest .spec.package "")) }}
+{{- /* Crossplane 2.5 creates a Function without a package for a step that has `function`. */}}
+{{- $spec := default dict .spec }}
+{{- if and (not $isOwn) (not $spec.skipDependencyResolution) (eq $repository (regexReplaceAll $tagAndDigest (default "" $spec.package) "")) }}
 {{- fail (printf "skipDependencyResolution: found false, expected true, because the Function %s is already installed from %s. Two packages from one repository make Crossplane's dependency resolution fail for all packages" .metadata.name $repository) }}
 {{- end }}
 {{- end }}

@@ -6,6 +6,7 @@ import {
   permitsAny,
 } from "./declared-refusals.js";
 import { liftingPermits } from "./lifts.js";
+import { groupOf } from "./resource-kind.js";
 import type { ResponseLayers } from "./response-layer.js";
 
 /** No policy names this group or kind, so a rule that permits it permits any. */
@@ -21,21 +22,23 @@ export async function addedKinds(
 ): Promise<string[]> {
   if (layers.composition === null) return [];
   const { added, groups, kinds } = layers.composition.policy.responseRules;
+  const permits = liftingPermits(layers, "composeResource");
   const isAnyKindPossible =
     layers.confinement === null ||
-    liftingPermits(layers, "composeResource").some(
-      ({ lift }) => lift === "unconfined",
-    );
-  const found = new Set(
-    added.map((scope) =>
-      scope === "*" && !isAnyKindPossible ? DEFAULT_KIND : scope,
-    ),
-  );
+    permits.some(({ lift }) => lift === "unconfined");
+  const named = permits.flatMap(({ names }) => [...names]);
+  const addableIn = (scope: string): string[] => {
+    if (isAnyKindPossible || scope.includes("/")) return [scope];
+    if (scope === "*") return [DEFAULT_KIND];
+    return [DEFAULT_KIND, ...named].filter((kind) => groupOf(kind) === scope);
+  };
+  const found = new Set(added.flatMap(addableIn));
   for (const scope of [...[...kinds.values()].flat(), ...groups, "*"]) {
     const group = scope === "*" ? UNNAMED.group : scope;
     const kind = scope.includes("/") ? scope : `${group}/${UNNAMED.kind}`;
     const requests = composeSamples(kind, "add", step, layers);
-    if (await permitsAny("composeResource", requests, layers)) found.add(scope);
+    if (await permitsAny("composeResource", requests, step, layers))
+      found.add(scope);
   }
   return [...found]
     .map((scope) =>

@@ -1,9 +1,14 @@
 /**
  * The default for a tenant's module. Crossplane reads and applies objects with its own permissions, and
  * does not keep a cluster-scoped kind in the XR's namespace. The default therefore lists what is safe,
- * and anything else needs a `permit` that lifts it. See docs/tenants.md.
+ * and anything else needs a `permit` that lifts it. Only `@unconfined` lifts it for another namespace.
+ * See docs/tenants.md.
  */
-import type { ComposeResourceRequest, ResourceKind } from "../cedar/actions.js";
+import type {
+  ComposeResourceRequest,
+  RequireResourceRequest,
+  ResourceKind,
+} from "../cedar/actions.js";
 import type { CompositeResource } from "../composite.js";
 import type { AdmittedInput } from "../input.js";
 import { isUnsafeKind } from "./unsafe-kinds.js";
@@ -52,6 +57,22 @@ export function isConfined(
   if (change === "add") return confinement.isClaim || kind !== DEFAULT_KIND;
   if (confinement.hasProfile) return false;
   return confinement.isClaim || (change === "modify" && isUnsafeKind(kind));
+}
+
+/** @param namespace "" for an object that has none */
+export function isOtherNamespace(
+  namespace: string,
+  tenantNamespace: string,
+): boolean {
+  return namespace !== "" && namespace !== tenantNamespace;
+}
+
+/** Without a namespace, a name matches only a cluster-scoped object, but a list covers all namespaces. */
+export function selectsOtherNamespace(
+  { name, namespace }: RequireResourceRequest,
+  tenantNamespace: string,
+): boolean {
+  return namespace === null ? name === null : namespace !== tenantNamespace;
 }
 
 /**

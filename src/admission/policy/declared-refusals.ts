@@ -6,7 +6,7 @@ import type {
 import type { ConfinedAction } from "../cedar/rules/lifting-permits.js";
 import type { Declarations } from "../manifest/manifest.js";
 import { confinementRefusal } from "./confinement-refusal.js";
-import { isConfined } from "./confinement.js";
+import { isConfined, selectsOtherNamespace } from "./confinement.js";
 import { createLiftCheck } from "./lifts.js";
 import {
   type EvaluatingLayer,
@@ -48,7 +48,10 @@ export async function declaredRefusals(
       ({ displayName }) =>
         `which the ${displayName} does not permit (${action})`,
     );
-    if (reasons.length === 0 && !(await permitsAny(action, requests, layers)))
+    if (
+      reasons.length === 0 &&
+      !(await permitsAny(action, requests, step, layers))
+    )
       reasons.push(confinementRefusal(action, layers, null));
     for (const reason of reasons)
       refusals.push(`module ${module} declares that it ${what}, ${reason}`);
@@ -83,16 +86,22 @@ export async function declaredRefusals(
 export async function permitsAny(
   action: ConfinedAction,
   requests: readonly KindRequest[],
+  { namespace }: DeclaringStep,
   layers: ResponseLayers,
 ): Promise<boolean> {
   const isLifted = createLiftCheck(layers, action);
   const left: KindRequest[] = [];
-  for (const request of requests)
+  for (const request of requests) {
+    // No sample composes in another namespace.
+    const isOutside =
+      request.action === "requireResource" &&
+      selectsOtherNamespace(request, namespace);
     if (
       !isConfined(layers.confinement, request) ||
-      (await isLifted(() => request))
+      (await isLifted(() => request, isOutside))
     )
       left.push(request);
+  }
   if (left.length === 0) return false;
   return (await refusingLayers(action, left, layers)).length === 0;
 }

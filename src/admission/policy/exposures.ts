@@ -4,10 +4,9 @@ import type { CompiledPolicy } from "../cedar/policy.js";
 import {
   type ConfinedAction,
   confinedActions,
-  type LiftingPermit,
 } from "../cedar/rules/lifting-permits.js";
 import { type Exposure, exposures } from "../cedar/rules/response-rules.js";
-import { type Confinement, DEFAULT_KIND } from "./confinement.js";
+import type { Confinement } from "./confinement.js";
 import { liftingPermitsIn } from "./lifts.js";
 
 /** The exposure that the default for tenants closes by restricting an action. */
@@ -26,7 +25,7 @@ export function unrestrictedExposures(
     [
       ...liftingPermitsIn("composition", composition, action),
       ...liftingPermitsIn("operator", operator, action),
-    ].every((permit) => !permit.isOpen || repeatsDefault(permit, confinement));
+    ].every(({ isOpen, lift }) => lift === "named" || !isOpen);
   const restricted = [
     ...confinedActions
       .filter(isClosed)
@@ -35,14 +34,4 @@ export function unrestrictedExposures(
     ...(operator?.responseRules.restricted ?? []),
   ];
   return exposures.filter((exposure) => !restricted.includes(exposure));
-}
-
-/** Whether a `permit` names only what a namespaced XR's module may add anyway. */
-function repeatsDefault(
-  { lift, names }: LiftingPermit,
-  { isClaim }: Confinement,
-): boolean {
-  return (
-    !isClaim && lift === "named" && names.size === 1 && names.has(DEFAULT_KIND)
-  );
 }

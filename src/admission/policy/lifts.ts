@@ -42,12 +42,14 @@ export function liftingPermitsIn(
 /**
  * Returns whether a matching `permit` lifts the default for a request.
  * @param requestFor builds the request with the attributes that a policy reads
+ * @param isOutside whether it reaches another namespace than the tenant's, which needs `@unconfined`
  */
 export type LiftCheck = (
   requestFor: (policy: CompiledPolicy) => KindRequest,
+  isOutside: boolean,
 ) => Promise<boolean>;
 
-/** Creates the check for the items of one response. Layers without a lifting permit decide nothing. */
+/** Creates the check for the items of one call. Layers without a lifting permit decide nothing. */
 export function createLiftCheck(
   layers: ResponseLayers,
   action: ConfinedAction,
@@ -58,31 +60,35 @@ export function createLiftCheck(
       ? [createLayerCheck(name, layer)]
       : [];
   });
-  return async (requestFor) => {
-    for (const isLifted of checks) if (await isLifted(requestFor)) return true;
+  return async (requestFor, isOutside) => {
+    for (const isLifted of checks)
+      if (await isLifted(requestFor, isOutside)) return true;
     return false;
   };
 }
 
 function createLayerCheck(name: PolicyLayer, layer: Layer): LiftCheck {
-  let previous: { request: KindRequest; isLifted: boolean } | undefined;
-  return async (requestFor) => {
+  let previous: { request: KindRequest; lift: Lift | null } | undefined;
+  return async (requestFor, isOutside) => {
     const request = requestFor(layer.policy);
     if (!previous || !isRepeated(request, previous.request))
-      previous = { request, isLifted: await lifts(name, layer, request) };
-    return previous.isLifted;
+      previous = { request, lift: await narrowestLift(layer, request) };
+    const { lift } = previous;
+    if (lift === null || !ACCEPTED_LIFTS[name].includes(lift)) return false;
+    return !isOutside || lift === "unconfined";
   };
 }
 
-/** Checks every spelling of the kind, so that none gets around an exception in a group's permit. */
-async function lifts(
-  name: PolicyLayer,
+/** Checks every spelling of the kind, so that none gets around an exception in a permit. */
+async function narrowestLift(
   layer: Layer,
   request: KindRequest,
-): Promise<boolean> {
+): Promise<Lift | null> {
+  let narrowest: Lift = "unconfined";
   for (const spelled of spelledRequests(request, layer.policy)) {
     const lift = await layer.liftOf(spelled);
-    if (lift === null || !ACCEPTED_LIFTS[name].includes(lift)) return false;
+    if (lift === null) return null;
+    if (lift === "named") narrowest = lift;
   }
-  return true;
+  return narrowest;
 }

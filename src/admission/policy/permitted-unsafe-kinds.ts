@@ -42,7 +42,10 @@ export async function permittedUnsafeKinds(
     const isSelected = composed.includes(
       named.includes(kind) ? kind : groupOf(kind),
     );
-    if (isSelected || (await permitsAny("composeResource", requests, layers)))
+    if (
+      isSelected ||
+      (await permitsAny("composeResource", requests, step, layers))
+    )
       permitted.push(kind);
   }
   return permitted;

@@ -20,6 +20,7 @@ export const WARNING_CODES = [
   "owner-unknown",
   "request-invalid",
   "requirement-invalid",
+  "requirement-refused",
   "requirement-unmatched",
   "resource-invalid",
   "resource-left-behind",

@@ -32,8 +32,8 @@ export interface Gap extends Warning {
   readonly code: "export-incomplete" | "export-version";
   /** Whether functions get other data than in the cluster, so that a deletion may be false too. */
   readonly altersRequest?: true;
-  /** The types of the composed resources that the export lacks. */
-  readonly missingTypes?: readonly TypeMeta[];
+  /** The composed resources that the export lacks. */
+  readonly missing?: readonly ResourceReference[];
   readonly lacksConnectionSecret?: true;
 }
 
@@ -267,7 +267,7 @@ function missingObjectGaps(
 ): Gap[] {
   if (missing.length === 0) return [];
   const message = `${xr.root.where}: the XR's resourceRefs list ${referenceList(missing)}, which the observed resources lack, so a deletion may be missed: export every referenced kind, or remove the reference to an object that does not exist`;
-  return [{ code: "export-incomplete", missingTypes: missing, message }];
+  return [{ code: "export-incomplete", missing, message }];
 }
 
 function referenceList(references: readonly ResourceReference[]): string {

@@ -96,7 +96,7 @@ export function planWarnings(
     // A handwritten file has no UID, and usually omits the owner references too.
     const stored = storedUid(resource) === "" ? undefined : observed.get(name);
     if (action === "delete" && stored && controllerOf(stored) === null) {
-      const message = `${subject} has no controller reference, so versions of Crossplane after 2.4.0-rc.0 leave it behind instead of deleting it`;
+      const message = `${subject} has no controller reference, so Crossplane 2.4 and later leave it behind instead of deleting it`;
       return [{ code: "resource-left-behind", message }];
     }
     return [];

@@ -229,14 +229,13 @@ function checkSelection(
 }
 
 function readStep(step: Field): Step {
-  const required = path(step, "requirements", "requiredResources");
   const schemas = path(step, "requirements", "requiredSchemas");
   return {
     name: text(member(step, "step")),
     functionName: readFunctionName(step),
     input: optionalObject(member(step, "input")),
     credentials: list(member(step, "credentials")).flatMap(readCredential),
-    requiredResources: new Map(list(required).map(readRequirement)),
+    requiredResources: readRequiredResources(step),
     requiredSchemas: new Map(
       list(schemas).map((schema) => [
         text(member(schema, "requirementName")),
@@ -247,6 +246,12 @@ function readStep(step: Field): Step {
       ]),
     ),
   };
+}
+
+/** @throws FileError file-invalid */
+export function readRequiredResources(step: Field): Step["requiredResources"] {
+  const required = path(step, "requirements", "requiredResources");
+  return new Map(list(required).map(readRequirement));
 }
 
 function readFunctionName(step: Field): string {

@@ -1,5 +1,8 @@
 import type { Command } from "commander";
 
+import { compositeFromJson } from "../../admission/index.js";
+import { quoted } from "../../common/errors.js";
+import type { RunFunctionRequest } from "../../gen/run_function_pb.js";
 import { callFunction } from "../../runtime/call.js";
 import type { RuntimeHost } from "../../runtime/create.js";
 import { readSettings } from "../../runtime/settings.js";
@@ -8,6 +11,7 @@ import type { Print } from "../common/exit-code.js";
 import { withProgress } from "../common/guest-log.js";
 import { openRunRuntime } from "../common/open-runtime.js";
 import type { Pair } from "../common/options.js";
+import { objectOrEmpty } from "../files/objects/fields.js";
 import type { Step } from "../pipeline/composition.js";
 import type { FunctionClient } from "../pipeline/function-client.js";
 import {
@@ -16,11 +20,17 @@ import {
   moduleOf,
 } from "../pipeline/function-modules.js";
 import type { Route } from "../pipeline/functions.js";
+import { refusedRequirements } from "../pipeline/refused-requirements.js";
 
 /** Runs function-wasm steps and the modules of `--function-module` in this process. */
 export interface LocalClient extends FunctionClient {
   /** Converts a step that uses `--function-module`. Returns other steps unchanged. */
   convert(step: Step): Step;
+  /**
+   * Warns about the `requirements` of a completed step that nothing in the files matches, and whose
+   * objects the server would refuse.
+   */
+  checkUnmatched(step: Step, request: RunFunctionRequest): Promise<void>;
 }
 
 /** @throws the errors of createRuntime and findFunctionModules */
@@ -51,6 +61,25 @@ export async function openLocalClient(
     return {
       convert: (step) =>
         convertStep(step, moduleOf(routes.get(step.functionName), modules)),
+      async checkUnmatched(step, { observed, requiredResources }) {
+        const requirements = [...step.requiredResources].filter(
+          ([name]) => requiredResources[name]?.items.length === 0,
+        );
+        const from = objectOrEmpty(step.input?.["module"])["from"];
+        const isRemote = routes.get(step.functionName)?.kind === "remote";
+        if (requirements.length === 0 || !from || isRemote) return;
+        const input = runtime.admission.readInput(step.input ?? {});
+        const xr = compositeFromJson(observed?.composite?.resource);
+        const refusals = await refusedRequirements(
+          { input, requirements, xr },
+          runtime,
+        );
+        for (const { message } of refusals)
+          warn({
+            code: "requirement-refused",
+            message: `step ${quoted(step.name)}: in a cluster that has the object, the server can refuse every call, because ${message}`,
+          });
+      },
       call(functionName, request) {
         const module = moduleOf(routes.get(functionName), modules);
         const loader = module && {

@@ -7,6 +7,7 @@ import {
   type ChosenSource,
   type CompositeResource,
   type InputCeilings,
+  isTenantStep,
   type JsonObject,
   type JsonValue,
   NO_GRANTS,
@@ -27,6 +28,8 @@ import {
   redactedSettings,
   pathsText,
 } from "../files/requests/recorded-requests.js";
+import { readRequiredResources } from "../pipeline/composition.js";
+import { refusedRequirements } from "../pipeline/refused-requirements.js";
 import type { Findings, ModuleFinding, Verdict } from "./finding.js";
 import { validationErrorsFrom, thrownBy } from "./validation-errors.js";
 import { compositeOf, credentialsOf } from "./recorded.js";
@@ -151,6 +154,7 @@ async function admit(
     throw new AggregateError([thrown, ...others], "", { cause: thrown });
   }
   if (chosen.kind === "empty") return;
+  await checkRequirements(target, input, xr, findings, parts);
   if (chosen.kind === "open") {
     findings.module = { type: chosen.type, location: null, digest: null };
     if (resolve === null) return;
@@ -202,6 +206,40 @@ async function admit(
     findings,
     resolve,
   );
+}
+
+/**
+ * Refuses a requirement of the step whose objects the server refuses for this XR. It is only a warning
+ * if that depends on the objects, or on an unknown XR.
+ * @throws AggregateError
+ */
+async function checkRequirements(
+  { step }: FoundInput,
+  input: AdmittedInput,
+  xr: CompositeResource | null,
+  { warnings }: Findings,
+  parts: CheckParts,
+): Promise<void> {
+  if (step === null || !isTenantStep(input)) return;
+  const requirements = readRequiredResources({
+    value: step.written,
+    where: step.where,
+  });
+  const refusals = await refusedRequirements(
+    { input, requirements, xr },
+    parts,
+  );
+  const errors: AdmissionError[] = [];
+  for (const { isCertain, message } of refusals)
+    if (isCertain && xr !== null)
+      errors.push(new AdmissionError("require-refused", message));
+    else
+      warnings.push({
+        code: "requirement-refused",
+        message: `${xr === null ? "for a tenant's XR, " : ""}the server can refuse every call, because ${message}`,
+        field: ["requirements"],
+      });
+  if (errors.length > 0) throw new AggregateError(errors);
 }
 
 /** @throws AggregateError of all validation errors in the Input */

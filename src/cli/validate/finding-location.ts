@@ -7,7 +7,7 @@ import { objectOrEmpty } from "../files/objects/fields.js";
 import type { LineIndex } from "../files/objects/line-index.js";
 import type { ValidationError } from "./finding.js";
 import type { FoundInput } from "../files/objects/steps.js";
-import type { Warning } from "./warning.js";
+import type { Warning, WarningCode } from "./warning.js";
 
 /** The location of an error or warning within an Input. */
 export interface FindingLocation {
@@ -17,6 +17,13 @@ export interface FindingLocation {
   readonly line: number | null;
 }
 
+/** The warnings whose field is in the step, beside its Input. */
+const STEP_CODES: ReadonlySet<string | undefined> = new Set<WarningCode>([
+  "function-package",
+  "requirement-refused",
+  "step-invalid",
+]);
+
 /** Locates an error or warning in the Input's file. A null finding locates the Input itself. */
 export function locateFinding(
   finding: ValidationError | Warning | null,
@@ -24,7 +31,7 @@ export function locateFinding(
   lines: LineIndex,
 ): FindingLocation {
   const names = finding?.field ?? fieldOfCode(finding?.code, input);
-  if (finding?.code === "step-invalid" && step !== null)
+  if (STEP_CODES.has(finding?.code) && step !== null)
     return { field: null, line: lines.lineOf(step.written, names) };
   // Truncate the path at the first key that is not a plain field name, because it may be a secret
   // pasted as a key.

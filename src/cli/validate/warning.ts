@@ -22,7 +22,7 @@ import { misplacedFields } from "../crossplane/warnings/inputs.js";
 
 /** A setting that is admitted but may be unintended. A warning never changes the exit code. */
 export interface Warning extends CodedWarning<WarningCode> {
-  /** The path of the field within the Input, if the code does not imply it. */
+  /** The path of the field within the Input or the step, if the code does not imply it. */
   readonly field?: readonly string[];
 }
 
@@ -40,6 +40,7 @@ export type WarningCode =
   | "egress-unsigned"
   | "field-undeclared"
   | "from-status"
+  | "function-package"
   | "left-out"
   | "limit-at-ceiling"
   | "no-profile"
@@ -51,6 +52,7 @@ export type WarningCode =
   | "path-missing"
   | "path-source"
   | "policy-remark"
+  | "requirement-refused"
   | "step-invalid"
   | "tag-not-answered"
   | "unrestricted"
@@ -59,13 +61,22 @@ export type WarningCode =
   /** --signed-manifests=audit admits the step, but enforce would refuse it. */
   | "not-enforced";
 
-/** Warns about the fields of an Input that are beside the step's `input`. */
+/** Returns the warnings about the fields beside the step's `input`. */
 export function stepWarnings({ step }: FoundInput): Warning[] {
-  return misplacedFields(step?.written ?? {}).map((name) => ({
+  const written = step?.written ?? {};
+  const warnings = misplacedFields(written).map((name): Warning => ({
     code: "step-invalid",
     message: `a pipeline step has no field ${name}, so a cluster rejects or drops it: move it into input`,
     field: [name],
   }));
+  if (written["function"])
+    warnings.push({
+      code: "function-package",
+      message:
+        "the step has function, so Crossplane starts that package without the chart's settings, such as the operator policy, signature keys and resource limits: use functionRef, or an ImageConfig whose runtime.configRef is the chart's DeploymentRuntimeConfig",
+      field: ["function"],
+    });
+  return warnings;
 }
 
 /** Returns the warnings that depend only on the Input. */

@@ -106,6 +106,6 @@ function credentialMissing(
   name: string,
 ): AdmissionError {
   return new UndeclaredCredentialError(
-    `module ${moduleDescription}: ${field}: the request carries no credential ${quoted(name)}; declare it on the pipeline step`,
+    `module ${moduleDescription}: ${field}: the request carries no credential ${quoted(name)}: the pipeline step does not list it, or it is optional and its Secret does not exist`,
   );
 }

@@ -4,6 +4,7 @@ import type { DesiredChange, ObjectIdentity } from "../../admission/index.js";
 import { QuickCompare } from "../protobuf/quick-compare.js";
 import type { Part } from "../protobuf/same-struct.js";
 import type { IdentityResolver } from "../state/identity.js";
+import { stringAt } from "../state/object-header.js";
 import { sameResource } from "../state/resource.js";
 import type { State } from "../state/state.js";
 import { aliasedChanges, type NamedObject } from "./aliases.js";
@@ -65,6 +66,31 @@ export function changesBetween(
     ...changes,
   ];
   return [...changes, ...aliasedChanges(changes, objects)];
+}
+
+/**
+ * The namespace in a resource's `writeConnectionSecretToRef`; "" if it has none, or an earlier step chose
+ * that Secret.
+ * @throws FunctionError wire-malformed
+ */
+export function newSecretNamespace(
+  { change, name }: DesiredChange,
+  before: State,
+  after: State,
+): string {
+  if (name === null || change === "remove") return "";
+  const read = ({ resources }: State, field: "name" | "namespace") => {
+    const resource = resources.get(name);
+    return resource
+      ? stringAt(resource, "spec", "writeConnectionSecretToRef", field)
+      : "";
+  };
+  const namespace = read(after, "namespace");
+  if (namespace === "" || change === "add") return namespace;
+  const isUnchanged =
+    namespace === read(before, "namespace") &&
+    read(after, "name") === read(before, "name");
+  return isUnchanged ? "" : namespace;
 }
 
 /**

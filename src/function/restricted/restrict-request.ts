@@ -1,16 +1,11 @@
 import {
   type ResponsePolicy,
   formatUntrustedPath,
-  isJsonObject,
   type PathSegment,
-  type RequiredObject,
 } from "../../admission/index.js";
 import { encodeStruct } from "../protobuf/encode-struct.js";
 import { mapEntryChunks, readMapEntry } from "../protobuf/map-entry.js";
-import { decodeValue } from "../protobuf/struct.js";
-import { findValue } from "../protobuf/struct-path.js";
 import {
-  bytesValues,
   type Chunks,
   concatChunks,
   decodeText,
@@ -20,7 +15,12 @@ import {
 } from "../protobuf/wire.js";
 import { isSecretKind } from "../secrets/secret-fields.js";
 import { requestField, type ScannedRequest } from "../request/request.js";
-import { maxScannedFields } from "../response/response-fields.js";
+import {
+  itemsNumber,
+  itemsOf,
+  labelsOf,
+  REQUIRED_FIELDS,
+} from "../request/required-objects.js";
 import {
   entryBytesOf,
   type State,
@@ -116,13 +116,6 @@ function ownershipTest(
   };
 }
 
-const REQUIRED_FIELDS = new Map<number, string>([
-  [requestField.extraResources, "extraResources"],
-  [requestField.requiredResources, "requiredResources"],
-]);
-
-const itemsNumber = 1;
-
 /** Each method returns the visible bytes of one message. */
 class RequestFilter {
   readonly #headers = new HeaderReader();
@@ -167,15 +160,12 @@ class RequestFilter {
   }
 
   async required(
-    { bytes, pieces }: Part,
+    resources: Part,
     path: readonly PathSegment[],
     policy: RequestPolicy | null,
   ): Promise<Chunks> {
     const fields: Uint8Array[] = [];
-    for (const item of pieces.flatMap((piece) => [
-      ...bytesValues(bytes, piece, itemsNumber),
-    ])) {
-      const resource = { bytes, pieces: [item] };
+    for (const resource of itemsOf(resources)) {
       const { kind, name, namespace } = this.#headers.read(resource);
       const labels = () => labelsOf(resource);
       const isPermitted =
@@ -236,20 +226,4 @@ function isSecret(resource: Part): boolean {
 function partOf(chunks: Chunks): Part {
   const bytes = Buffer.concat(chunks);
   return { bytes, pieces: [{ start: 0, end: bytes.length }] };
-}
-
-function labelsOf(resource: Part): ReturnType<RequiredObject["labels"]> {
-  const { bytes, pieces } = readResource(resource).body;
-  const found = findValue(bytes, pieces, ["metadata", "labels"]);
-  if (found.kind === "missing") return [];
-  const labels = decodeValue(bytes, found.pieces, {
-    subject: "the labels of a required resource",
-    maxDepth: 1,
-    maxValues: maxScannedFields,
-  });
-  return Object.entries(isJsonObject(labels) ? labels : {})
-    .flatMap(([key, value]) =>
-      typeof value === "string" ? [[key, value] as const] : [],
-    )
-    .sort(([a], [b]) => (a < b ? -1 : 1));
 }

@@ -346,7 +346,7 @@ function stepCredential(
   if (data !== null) return { name, data };
   throw refuse(
     "pull-credential-missing",
-    `module.oci.credentials names ${JSON.stringify(name)}, expected a credential of that name on the pipeline step, got none`,
+    `module.oci.credentials names ${JSON.stringify(name)}, expected a credential of that name on the pipeline step, got none: the step does not list it, or it is optional and its Secret does not exist`,
   );
 }
 

@@ -55,6 +55,8 @@ export interface PipelineStep {
   readonly credentials: ReadonlySet<string>;
   /** The parsed step. */
   readonly written: JsonObject;
+  /** The step's location, for error messages. */
+  readonly where: string;
 }
 
 /**
@@ -182,6 +184,7 @@ function stepsOf(
           index,
           credentials: credentialsOf(step),
           written: objectOrEmpty(step.value),
+          where: step.where,
         },
       },
     ];

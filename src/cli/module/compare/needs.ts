@@ -1,12 +1,12 @@
 /** What a comparison lacks. Each request adds its own, and the command names them together. */
 import { printable, quoted } from "../../../common/errors.js";
 import type { EgressRule } from "../../../common/ports.js";
-import type { TypeMeta } from "../../files/objects/kubernetes-object.js";
+import type { ResourceReference } from "../../crossplane/xr/identity.js";
 import type { Selector, StepCredential } from "../../pipeline/composition.js";
 import type { Requirement } from "../../pipeline/requirements.js";
 
 export interface Needs {
-  readonly observed?: readonly TypeMeta[];
+  readonly observed?: readonly ResourceReference[];
   readonly connectionSecrets?: boolean;
   readonly required?: readonly Selector[];
   /** The step's credentials whose Secrets no file has. */

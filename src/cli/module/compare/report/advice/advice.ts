@@ -6,6 +6,7 @@ import type { FoundModule } from "../../../../common/find-module.js";
 import { escapeForTerminal } from "../../../../common/guest-log.js";
 import type { Pair } from "../../../../common/options.js";
 import { kubectlType } from "../../../../crossplane/observed.js";
+import type { ResourceReference } from "../../../../crossplane/xr/identity.js";
 import type { TypeMeta } from "../../../../files/objects/kubernetes-object.js";
 import { STDIN } from "../../../../files/stdin.js";
 import { writeYaml } from "../../../../files/yaml/write-yaml.js";
@@ -27,6 +28,8 @@ export interface Advice {
 }
 
 const MAX_COMMANDS = 20;
+/** More missing objects are exported by their kinds. */
+const MAX_NAMED_OBJECTS = 5;
 
 /** Writes to stderr, so that the report keeps its format. */
 export function printAdvice({ lines, text }: Advice, print: Print): void {
@@ -58,8 +61,8 @@ export function adviceFor(
 }
 
 function missingFilesAdvice(needs: readonly Needs[]): Advice[] {
-  const observed = getAll(needs.flatMap((one) => one.observed ?? [])).map(
-    (command) => `${command} --selector crossplane.io/composite`,
+  const observed = getComposed(
+    distinct(needs.flatMap((one) => one.observed ?? [])),
   );
   if (needs.some((one) => one.connectionSecrets))
     observed.push(
@@ -89,6 +92,29 @@ function missingFilesAdvice(needs: readonly Needs[]): Advice[] {
         .slice(0, MAX_COMMANDS)
         .map((command) => `${command} --output yaml`),
     }));
+}
+
+/** Avoids Crossplane's label, which it removes from a resource that it deletes. */
+function getComposed(missing: readonly ResourceReference[]): string[] {
+  const isSecret = (one: TypeMeta) => kubectlType(one) === "secret";
+  const secrets = missing.filter(isSecret);
+  const others = missing.filter((one) => !isSecret(one));
+  return [
+    ...(others.length > MAX_NAMED_OBJECTS
+      ? getAll(others)
+      : others.map(getOne)),
+    // A cluster's other Secrets should not end up in a file.
+    ...(secrets.length > MAX_NAMED_OBJECTS
+      ? [
+          "kubectl get secrets --all-namespaces --selector crossplane.io/composite",
+        ]
+      : secrets.map(getOne)),
+  ];
+}
+
+function getOne({ name, namespace, ...type }: ResourceReference): string {
+  const scope = namespace === "" ? "" : ` --namespace ${shellWord(namespace)}`;
+  return `kubectl get ${operand(kubectlType(type))} ${operand(name)}${scope}`;
 }
 
 function getAll(types: readonly TypeMeta[]): string[] {
