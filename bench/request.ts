@@ -31,6 +31,8 @@ export interface RequestParts {
   readonly credentials?: Readonly<Record<string, Record<string, string>>>;
   readonly observed?: Uint8Array;
   readonly desired?: Uint8Array;
+  /** The objects of one requirement. */
+  readonly required?: readonly Json[];
 }
 
 /**
@@ -65,7 +67,16 @@ export function runFunctionRequest(parts: RequestParts): Uint8Array {
     delimited(3, parts.desired ?? smallState()),
     delimited(4, struct(parts.isNative ? (parts.config ?? {}) : input)),
     ...Object.entries(parts.credentials ?? {}).map(credential),
+    ...(parts.required ? [requirement(parts.required)] : []),
   ]);
+}
+
+function requirement(objects: readonly Json[]): Uint8Array {
+  const items = objects.map((object) => delimited(1, resource(object)));
+  return delimited(
+    8,
+    concat([delimited(1, text("all")), delimited(2, concat(items))]),
+  );
 }
 
 /** Encodes a State with only a small composite resource. */

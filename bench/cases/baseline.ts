@@ -16,7 +16,7 @@ import {
 } from "../bench.js";
 import { type LoadPlan, requireAllOk } from "../load-client.js";
 import { cpuUs } from "../process-usage.js";
-import { realisticStates } from "../realistic-state.js";
+import { observedResource, realisticStates } from "../realistic-state.js";
 import { type BenchRegistry, startRegistry } from "../registry.js";
 import { type RequestParts, smallState } from "../request.js";
 import { formatUs, ratioRow, type Row } from "../table.js";
@@ -32,6 +32,9 @@ when { resource in [Kind::"core/ConfigMap", Kind::"sql.cloud.example.org/Instanc
        && context has objectNamespace && context.objectNamespace == principal.namespace };
 permit (principal, action == Action::"composeResource", resource)
 when { context.target == "composite" };`;
+const OWN_READS = `permit (principal, action == Action::"requireResource",
+        resource == Kind::"sql.cloud.example.org/Instance")
+when { context has namespace && context.namespace == principal.namespace };`;
 const FIFTY_RESOURCES: Load = { concurrency: 16, roundCalls: 200 };
 const SMALL_CALLS: Load = { concurrency: 64, roundCalls: 1_000 };
 /** Leaves room for the noise between two runs of one build. */
@@ -59,6 +62,7 @@ export const baseline: Case = {
         profile: "restricted",
       },
       "a tenant's named permit": tenantStep(registry),
+      "a tenant's 50 required resources": withRequired(tenantStep(registry)),
     } as const;
     const servers: ServerProcess[] = [];
     try {
@@ -105,6 +109,15 @@ function tenantStep({
     compositionPolicy: NAMED_KINDS,
     observed: realisticStates(50, undefined, xr).observed,
   };
+}
+
+/** Adds required resources in the tenant's namespace, and the manual's rule for them. */
+function withRequired(step: Partial<RequestParts>): Partial<RequestParts> {
+  const required = Array.from({ length: 50 }, (_, index) => {
+    const object = observedResource(index);
+    return { ...object, metadata: { ...object.metadata, namespace: "team-a" } };
+  });
+  return { ...step, compositionPolicy: NAMED_KINDS + OWN_READS, required };
 }
 
 async function compare(

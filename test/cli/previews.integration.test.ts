@@ -28,6 +28,11 @@ const SECRET = {
   match: { case: "matchName", value: "admin" },
   namespace: "crossplane-system",
 } as const;
+const SETTINGS = {
+  apiVersion: "v1",
+  kind: "ConfigMap",
+  metadata: { name: "settings", namespace: "team-a" },
+};
 const RESPONSES = {
   composer: desiring({ greeting: "hello" }),
   reader: { requirements: { resources: { admin: SECRET } } },
@@ -44,6 +49,8 @@ interface Scenario {
   readonly chosen?: unknown;
   readonly permit?: string;
   readonly credentials?: readonly string[];
+  /** Whether the step's own `requirements` name {@link SETTINGS}. */
+  readonly hasRequirement?: boolean;
 }
 
 const { run, write } = useInProcessWorkspace();
@@ -80,6 +87,8 @@ function writeFiles(scenario: Scenario): void {
   };
   const secretRef = { name: "login", namespace: "default" };
   const login = { username: "me", password: "hunter2-hunter2" };
+  const { metadata: place, ...type } = SETTINGS;
+  const requirement = { requirementName: "settings", ...type, ...place };
   const step = {
     step: "app",
     functionRef: { name: "function-wasm" },
@@ -89,12 +98,16 @@ function writeFiles(scenario: Scenario): void {
       source: "Secret",
       secretRef,
     })),
+    ...(scenario.hasRequirement && {
+      requirements: { requiredResources: [requirement] },
+    }),
   };
   const data = {
     username: btoa(login.username),
     password: btoa(login.password),
   };
   write("xr.json", xr);
+  write("required.json", SETTINGS);
   write("secret.json", {
     apiVersion: "v1",
     kind: "Secret",
@@ -123,6 +136,9 @@ function writeFiles(scenario: Scenario): void {
     request: {
       input,
       observed: { composite: { resource: xr } },
+      ...(scenario.hasRequirement && {
+        requiredResources: { settings: { items: [{ resource: SETTINGS }] } },
+      }),
       credentials: Object.fromEntries(
         credentials.map((one) => [one, { credentialData: { data } }]),
       ),
@@ -130,12 +146,13 @@ function writeFiles(scenario: Scenario): void {
   });
 }
 
-const fromXrs =
-  "--xrs xr.json --composition composition.json --function-credentials secret.json";
+const FILES =
+  "--function-credentials secret.json --required-resources required.json";
+const fromXrs = `--xrs xr.json --composition composition.json ${FILES}`;
 
 /** In these arguments, FILE is the module's file, and REF is its reference. */
 const COMMANDS = [
-  "render xr.json composition.json --function-credentials secret.json",
+  `render xr.json composition.json ${FILES}`,
   "module run FILE --request recorded.json",
   "module explain recorded.json",
   "module compare FILE FILE --requests recorded.json",
@@ -199,6 +216,34 @@ describe.each(COMMANDS)("%s", (command) => {
     it("is not lifted by a permit for any kind", () =>
       expectRefusal(compose("resource"), "by kind (composeResource)"));
 
+    const reading = (kind: string) =>
+      `permit (principal, action == Action::"requireResource", resource == Kind::"core/${kind}");`;
+
+    it("is lifted for another namespace only by @unconfined", async () => {
+      const scenario = hook("reader", "namespaced");
+      const permit = reading("Secret");
+
+      await expectRefusal(
+        { ...scenario, permit },
+        "outside the tenant's namespace",
+      );
+      const { output } = await preview(command, {
+        ...scenario,
+        permit: `@unconfined ${permit}`,
+      });
+      expect(output).not.toContain("does not permit");
+    });
+
+    it("refuses the step's own requirement without a permit", async () => {
+      const scenario = {
+        ...hook("composer", "namespaced"),
+        hasRequirement: true,
+      };
+
+      await expectRefusal(scenario, "by kind (requireResource)");
+      await expectSuccess({ ...scenario, permit: reading("ConfigMap") });
+    });
+
     it("does not apply to a Path module that the XR chooses", () =>
       expectSuccess({
         ...hook("composer", "claimed"),
@@ -239,6 +284,25 @@ describe.each(COMMANDS)("%s", (command) => {
         chosen: { ref: refs["composer"] },
       }));
   });
+});
+
+it("render warns about a refused requirement whose object the files lack", async () => {
+  const render = (permit: string) =>
+    preview("render xr.json composition.json", {
+      name: "composer",
+      xr: "namespaced",
+      module: { type: "OCI", from: "spec.module" },
+      chosen: { ref: refs["composer"] },
+      hasRequirement: true,
+      permit,
+    });
+
+  const { code, output } = await render("");
+  const [rule] = /permit \(principal.*;/u.exec(output);
+
+  expect(code).toBe(0);
+  expect(output).toContain("[requirement-refused]");
+  expect((await render(rule)).output).not.toContain("warning");
 });
 
 describe("an operator's forbid for a module on the command line", () => {

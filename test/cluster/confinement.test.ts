@@ -46,6 +46,12 @@ const environment = (metadata: object, by = "tenant") => ({
   data: { by },
 });
 
+const ref = (resourceRef: object) => ({
+  apiVersion: "v1",
+  kind: "ConfigMap",
+  resourceRef,
+});
+
 const composing = (resource: object, name = "a") => ({
   desired: { resources: { [name]: { resource, ready: "READY_TRUE" } } },
 });
@@ -65,6 +71,26 @@ const runUpgradeQuery = (text: string) =>
     env: kubectlEnv(),
   });
 
+/** The lines of the upgrade page's query about one tenant. */
+const findWritten = (namespace: string) =>
+  runUpgradeQuery("slurpfile")
+    .split("\n")
+    .filter((line) => line.includes(namespace));
+
+/** Creates the object that a Crossplane without the scope check composes for the tenant's XR. */
+function leaveAsOlderCrossplane(namespace: string): void {
+  const [{ apiVersion, kind, metadata }] = list("unwiseapps", "-n", namespace);
+  create(
+    environment({
+      name: namespace,
+      labels: { "crossplane.io/composite": metadata.name },
+      ownerReferences: [
+        { apiVersion, kind, name: metadata.name, uid: metadata.uid },
+      ],
+    }),
+  );
+}
+
 beforeAll(() => {
   const compose = platformStep({ script: {}, compose: { generated: {} } });
   define("ConfinedApp", "Namespaced", [compose, hookStepWithoutProfile("")]);
@@ -77,6 +103,13 @@ beforeAll(() => {
   define("UnwiseApp", "Namespaced", [
     compose,
     hookStepWithoutProfile(clusterScoped),
+  ]);
+
+  define("LockingApp", "Namespaced", [
+    compose,
+    hookStepWithoutProfile(
+      rules.replaceAll("core/Service", "protection.crossplane.io/Usage"),
+    ),
   ]);
 
   // The claim's script composes the nested XR, and the platform's step runs it.
@@ -92,12 +125,6 @@ beforeAll(() => {
 });
 
 describe("by default, a namespaced XR's module", () => {
-  const ref = (resourceRef: object) => ({
-    apiVersion: "v1",
-    kind: "ConfigMap",
-    resourceRef,
-  });
-
   it.each([
     {
       name: "create a cluster-scoped object",
@@ -190,22 +217,58 @@ describe("by default, a namespaced XR's module", () => {
   });
 });
 
-it("a namespace does not limit a permitted cluster-scoped kind, and the upgrade page finds the object", async () => {
+it("a permitted cluster-scoped kind is refused by Crossplane, or else the upgrade page finds the object", async () => {
   const tenant = new Tenant("UnwiseApp");
   const { namespace } = tenant;
-  const query = () => runUpgradeQuery("--namespaced=false");
-  expect(query()).toBe("");
+  const refusal = () => tenant.condition("Synced")?.message ?? "";
+  const written = () => named("environmentconfigs", namespace);
 
   tenant.setHook(
     composing(labelled(environment({ name: namespace, namespace }))),
   );
 
-  await expect
-    .poll(() => named("environmentconfigs", namespace)?.["data"])
-    .toEqual({ by: "tenant" });
-  expect(query().trim()).toBe(
-    `EnvironmentConfig ${namespace}: written by UnwiseApp shop`,
+  // Crossplane checks the scope from 2.3.8, 2.4.4 and 2.5.0.
+  await expect.poll(() => written() ?? refusal()).toBeTruthy();
+  if (written() === undefined) {
+    expect(refusal()).toContain(
+      "cannot apply cluster scoped composed resource",
+    );
+    leaveAsOlderCrossplane(namespace);
+  }
+  expect(findWritten(namespace)).toEqual([
+    `EnvironmentConfig ${namespace}: written by UnwiseApp ${namespace}/shop`,
+  ]);
+});
+
+it("the upgrade page finds a Usage only if it locks an object of another namespace", async () => {
+  const tenant = new Tenant("LockingApp");
+  const { namespace } = tenant;
+  create(
+    configMap({ name: "user", namespace }),
+    configMap({ name: "used", namespace }),
   );
+  const usage = (name: string, of: object) => ({
+    resource: {
+      apiVersion: "protection.crossplane.io/v1beta1",
+      kind: "Usage",
+      metadata: { name },
+      spec: { by: ref({ name: "user" }), of: ref(of) },
+    },
+  });
+  const resources = {
+    implied: usage("implied", { name: "used" }),
+    stated: usage("stated", { name: "used", namespace }),
+    foreign: usage("foreign", { name: "theirs", namespace: VICTIM }),
+  };
+
+  tenant.setHook({ desired: { resources } });
+
+  await expect
+    .poll(() => list("usages.protection.crossplane.io", "-n", namespace))
+    .toHaveLength(3);
+  expect(findWritten(namespace)).toEqual([
+    `Usage foreign, of an object in "${VICTIM}": written by LockingApp ${namespace}/shop`,
+  ]);
 });
 
 it("a claim's nested XR is confined to the claim's namespace, whatever label the claim sets", async () => {

@@ -23,6 +23,11 @@ export function crossplaneVersion(): MajorVersion {
   throw new Error("the cluster does not have Crossplane installed");
 }
 
+/** Whether Crossplane resends what a step last required, as 2.4 does. That release added the printer column. */
+export function resendsRequirements(): boolean {
+  return kubectl(["get", "functionrevisions"]).includes("RUNTIME-ACTIVE");
+}
+
 /** Returns the tests that apply to a version, and logs the others. Throws if none applies. */
 export function applicableTests(
   tests: readonly string[],

@@ -82,6 +82,12 @@ export async function setModuleFromProfile(
   );
 }
 
+/** Upgrades the release to another `peers.enabled`, and waits until the old pods are gone. */
+export async function setPeers(enabled: boolean): Promise<void> {
+  helm(["upgrade", ...CHART, "--reuse-values"], { peers: { enabled } });
+  await waitForPods((pod) => pod.includes("--peers") === enabled);
+}
+
 /**
  * Upgrades the release to other `admissionPolicy.kinds`, by default the chart's. No pod restarts.
  * With `--reuse-values`, null would keep the previous list.

@@ -1,8 +1,8 @@
 {{- $v := include "function-wasm.values" . | fromJson }}
 {{- if $v.enabled }}
 {{- /*
-Two packages from one repository break Crossplane's dependency resolution for all packages. `lookup`
-finds nothing under `helm template`, which Argo CD uses.
+Before Crossplane 2.5, two packages from one repository break dependency resolution for all packages.
+`lookup` finds nothing under `helm template`, which Argo CD uses.
 */}}
 {{- if and (not $v.skipDependencyResolution) (.Capabilities.APIVersions.Has "pkg.crossplane.io/v1/Function") }}
 {{- $tagAndDigest := "(:[^:/@]+)?(@.*)?$" }}
@@ -14,7 +14,7 @@ finds nothing under `helm template`, which Argo CD uses.
 {{- /* Crossplane 2.5 creates a Function without a package for a step that has `function`. */}}
 {{- $spec := default dict .spec }}
 {{- if and (not $isOwn) (not $spec.skipDependencyResolution) (eq $repository (regexReplaceAll $tagAndDigest (default "" $spec.package) "")) }}
-{{- fail (printf "skipDependencyResolution: found false, expected true, because the Function %s is already installed from %s. Two packages from one repository make Crossplane's dependency resolution fail for all packages" .metadata.name $repository) }}
+{{- fail (printf "skipDependencyResolution: found false, expected true, because the Function %s is already installed from %s. Before Crossplane 2.5, two packages from one repository make dependency resolution fail for all packages" .metadata.name $repository) }}
 {{- end }}
 {{- end }}
 {{- end }}

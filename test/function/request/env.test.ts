@@ -204,7 +204,7 @@ describe("function/env", () => {
       expect(got).toEqual({
         code: "credential-missing",
         message:
-          'module Path greeter.wasm: requires.credentials[1]: the request carries no credential "vault"; declare it on the pipeline step',
+          'module Path greeter.wasm: requires.credentials[1]: the request carries no credential "vault": the pipeline step does not list it, or it is optional and its Secret does not exist',
       });
     });
   });

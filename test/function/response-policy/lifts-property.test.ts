@@ -1,17 +1,32 @@
-/** No policies let a tenant's module do what the default refuses, except through a lifting `permit`. */
+/** The promise of the default for tenants, for generated policies, selectors and required resources. */
+import { fromBinary } from "@bufbuild/protobuf";
 import * as fc from "fast-check";
 import { expect, it } from "vitest";
 
+import { RunFunctionRequestSchema } from "../../../src/gen/run_function_pb.js";
 import { claimedXr, namespacedXr, object } from "./pipeline.js";
-import { useTenantRefusals } from "./tenant-step.js";
+import { selecting, useTenantRefusals } from "./tenant-step.js";
 
 const refusal = useTenantRefusals();
 
-const KINDS = ["core/Secret", "apps/Deployment", "apps/StatefulSet"];
+const KINDS = ["core/ConfigMap", "apps/Deployment"];
 const ACTIONS = ["composeResource", "requireResource"];
-const groupOf = (kind: string) => kind.split("/")[0];
+const TENANT = "team-a";
+const NAMESPACES = [TENANT, "shared-1", "platform", undefined];
+const NAMES = ["a", "b"];
+const LABELS = [
+  {},
+  { app: "shop" },
+  { private: "yes" },
+  { other: "1" },
+  { app: "shop", private: "yes" },
+  { app: "shop", private: "yes", other: "1" },
+];
 
-/** A part of a rule, and its meaning in a model that shares no code with the runtime. */
+/**
+ * A part of a rule, and its meaning in a model that shares no code with the runtime.
+ * @param matches gets the kind, and the namespace, name and labels of a selector or object
+ */
 const clause = (text: string, matches, names: string[] = []) => ({
   text,
   matches,
@@ -21,36 +36,90 @@ const clause = (text: string, matches, names: string[] = []) => ({
 const anyScope = fc.constantFrom(
   clause("", () => true),
   clause("is Kind", () => true),
-  ...KINDS.map((id) => clause(`== Kind::"${id}"`, (kind) => kind === id, [id])),
-  clause('in Group::"apps"', (kind) => groupOf(kind) === "apps", ["apps"]),
+  ...[...KINDS, ...KINDS].map((id) =>
+    clause(`== Kind::"${id}"`, ({ kind }) => kind === id, [id]),
+  ),
+  clause('in Group::"apps"', ({ kind }) => kind.startsWith("apps/")),
 );
 
-const anyCondition = fc.constantFrom(
+const GENERAL_CONDITIONS = [
   clause('when { principal.namespace == "team-a" }', () => true),
   clause('when { principal.namespace == "team-b" }', () => false),
-  clause('unless { principal.namespace == "team-b" }', () => true),
   ...KINDS.flatMap((id) => [
-    clause(`when { resource in [Kind::"${id}"] }`, (kind) => kind === id, [id]),
+    clause(`when { resource in [Kind::"${id}"] }`, ({ kind }) => kind === id, [
+      id,
+    ]),
     clause(
       `when { resource == Kind::"${id}" || principal.namespace == "team-a" }`,
       () => true,
       [id],
     ),
-    clause(`when { resource != Kind::"${id}" }`, (kind) => kind !== id),
+    clause(`when { resource != Kind::"${id}" }`, ({ kind }) => kind !== id),
     clause(
       `unless { resource == Kind::"${id}" && principal.namespace == "team-b" }`,
       () => true,
     ),
   ]),
-);
+];
 
-const anyRule = fc.record({
-  effect: fc.constantFrom("permit", "permit", "permit", "forbid"),
-  isUnconfined: fc.constantFrom(false, false, false, true),
-  actions: fc.subarray(ACTIONS),
-  scope: anyScope,
-  conditions: fc.array(anyCondition, { maxLength: 2 }),
-});
+function namespaceConditions(attribute: string) {
+  const testing = (test: string, matches) =>
+    clause(
+      `when { context has ${attribute} && context.${attribute} ${test} }`,
+      ({ namespace }) => namespace !== undefined && matches(namespace),
+    );
+  return [
+    testing("== principal.namespace", (one) => one === TENANT),
+    testing("!= principal.namespace", (one) => one !== TENANT),
+    testing('== "platform"', (one) => one === "platform"),
+    testing('like "shared-*"', (one) => one.startsWith("shared-")),
+    clause(
+      `unless { context has ${attribute} }`,
+      ({ namespace }) => !namespace,
+    ),
+  ];
+}
+
+const SELECTOR_CONDITIONS = [
+  ...namespaceConditions("namespace"),
+  clause(
+    'when { context has name && context.name == "a" }',
+    ({ name }) => name === "a",
+  ),
+  clause("when { context has labels }", ({ labels }) => labels !== undefined),
+  clause(
+    'when { context has labels && context.labels has app && context.labels.app == "shop" }',
+    ({ labels }) => labels?.app === "shop",
+  ),
+  clause(
+    "when { context has labels && context.labels has app && !(context.labels has private) }",
+    ({ labels }) => labels?.app !== undefined && labels.private === undefined,
+  ),
+];
+
+const anyRuleFor = (actions: fc.Arbitrary<string[]>, conditions) =>
+  fc.record({
+    effect: fc.constantFrom(...Array(5).fill("permit"), "forbid"),
+    isUnconfined: fc.constantFrom(false, false, true),
+    actions,
+    scope: anyScope,
+    conditions: fc.array(fc.constantFrom(...conditions), { maxLength: 2 }),
+  });
+
+function anyStepFor(action: string, conditions) {
+  const ownRule = anyRuleFor(fc.constant([action]), conditions);
+  const anyRule = fc.oneof(
+    ownRule,
+    ownRule,
+    anyRuleFor(fc.subarray(ACTIONS), GENERAL_CONDITIONS),
+  );
+  return fc.record({
+    step: fc.array(anyRule, { minLength: 1, maxLength: 3 }),
+    operator: fc.oneof(fc.constant([]), fc.array(anyRule, { maxLength: 2 })),
+    xr: fc.constantFrom(namespacedXr, claimedXr),
+    input: fc.constantFrom({}, {}, { profile: "restricted" }),
+  });
+}
 
 function textOf({ actions, conditions, effect, isUnconfined, scope }) {
   const named = actions.map((action) => `Action::"${action}"`).join(", ");
@@ -58,66 +127,161 @@ function textOf({ actions, conditions, effect, isUnconfined, scope }) {
   return `${isUnconfined ? "@unconfined " : ""}${effect} (${head}) ${conditions.map(({ text }) => text).join(" ")};`;
 }
 
-function lifts(rule, action: string, kind: string, isStep: boolean) {
-  const clauses = [rule.scope, ...rule.conditions];
-  const names = clauses.flatMap((one) => one.names);
-  const isNamed = names.includes(kind) || names.includes(groupOf(kind));
+const policiesOf = ({ input, operator, step }) => ({
+  input,
+  rules: step.map(textOf).join(""),
+  operator: operator.map(textOf).join(""),
+});
+
+/** Whether a permit lifts the default for a selector, or for a composed object. */
+function isLifted({ operator, step }, action: string, request): boolean {
+  const isOutside = request.namespace
+    ? request.namespace !== TENANT
+    : request.labels !== undefined;
+  const lifts = (rule, mayName: boolean) => {
+    const clauses = [rule.scope, ...rule.conditions];
+    const isNamed = clauses.some(({ names }) => names.includes(request.kind));
+    return (
+      rule.effect === "permit" &&
+      (rule.actions.length === 0 || rule.actions.includes(action)) &&
+      clauses.every(({ matches }) => matches(request)) &&
+      (rule.isUnconfined || (mayName && isNamed && !isOutside))
+    );
+  };
   return (
-    rule.effect === "permit" &&
-    (rule.actions.length === 0 || rule.actions.includes(action)) &&
-    clauses.every(({ matches }) => matches(kind)) &&
-    (rule.isUnconfined || (isStep && isNamed))
+    step.some((rule) => lifts(rule, true)) ||
+    operator.some((rule) => lifts(rule, false))
   );
 }
 
-function responseFor(action: string, id: string) {
+function typeOf(id: string) {
   const [group, kind] = id.split("/");
-  const apiVersion = group === "core" ? "v1" : `${group}/v1`;
-  const namespace = "team-a";
-  return action === "composeResource"
-    ? {
-        desired: {
-          resources: { "hook-a": object(apiVersion, kind, { namespace }) },
-        },
-      }
-    : { requirements: { resources: { a: { apiVersion, kind, namespace } } } };
+  return { apiVersion: group === "core" ? "v1" : `${group}/v1`, kind };
 }
 
-it("a module passes only if a permit of its step names the kind, or one is @unconfined", async () => {
-  const counts = { passed: 0, refusedByDefault: 0 };
-  const anyStep = fc.record({
-    step: fc.array(anyRule, { maxLength: 3 }),
-    operator: fc.array(anyRule, { maxLength: 2 }),
-    xr: fc.constantFrom(namespacedXr, claimedXr),
-    input: fc.constantFrom({}, { profile: "restricted" }),
-  });
+function resourceOf({ kind: id, ...metadata }) {
+  const { apiVersion, kind } = typeOf(id);
+  return object(apiVersion, kind, JSON.parse(JSON.stringify(metadata)));
+}
+
+/** As in Kubernetes, which ignores the selector's namespace for a cluster-scoped object. */
+function selects(selector, { kind, labels, name, namespace }): boolean {
+  const isInScope =
+    namespace === undefined ||
+    selector.namespace === namespace ||
+    (selector.namespace === undefined && selector.name === undefined);
+  const isMatch = selector.labels
+    ? Object.keys(selector.labels).every((key) => key in labels)
+    : selector.name === name;
+  return selector.kind === kind && isInScope && isMatch;
+}
+
+const PLACES = KINDS.flatMap((kind) =>
+  NAMESPACES.map((namespace) => ({ kind, namespace })),
+);
+const SELECTORS = PLACES.flatMap((place) => [
+  ...NAMES.map((name) => ({ ...place, name })),
+  ...LABELS.map((labels) => ({ ...place, labels })),
+]);
+const OBJECTS = PLACES.flatMap((place) =>
+  NAMES.flatMap((name) =>
+    [LABELS[0], LABELS[1], LABELS.at(-1)].map((labels) => ({
+      ...place,
+      name,
+      labels,
+    })),
+  ),
+);
+
+it("a module adds an object only if a permit lifts the default, and in another namespace only with @unconfined", async () => {
+  const counts = { inside: 0, outside: 0, refusedByDefault: 0 };
+  const anyStep = anyStepFor("composeResource", [
+    ...GENERAL_CONDITIONS,
+    ...namespaceConditions("objectNamespace"),
+  ]);
 
   await fc.assert(
-    fc.property(anyStep, async ({ input, operator, step, xr }) => {
-      const policies = {
-        input,
-        rules: step.map(textOf).join(""),
-        operator: operator.map(textOf).join(""),
-      };
-      for (const action of ACTIONS)
-        for (const kind of KINDS) {
-          const message = await refusal(
-            xr,
-            responseFor(action, kind),
-            policies,
-          );
-          const isLifted =
-            step.some((rule) => lifts(rule, action, kind, true)) ||
-            operator.some((rule) => lifts(rule, action, kind, false));
+    fc.asyncProperty(anyStep, async (step) => {
+      for (const stated of PLACES) {
+        const resources = { "hook-a": resourceOf(stated) };
+        const message = await refusal(
+          step.xr,
+          { desired: { resources } },
+          policiesOf(step),
+        );
+        if (message.includes("its own permissions")) counts.refusedByDefault++;
+        if (message !== "") continue;
 
-          if (!isLifted) expect(message).toContain(`(${action})`);
-          if (message === "") counts.passed++;
-          if (message.includes("by kind")) counts.refusedByDefault++;
-        }
+        // Crossplane moves what a namespaced XR composes into its namespace.
+        const isNamespaced = step.xr === namespacedXr;
+        const added = isNamespaced ? { ...stated, namespace: TENANT } : stated;
+        const isDefault = isNamespaced && added.kind === "core/ConfigMap";
+        expect(isDefault || isLifted(step, "composeResource", added)).toBe(
+          true,
+        );
+        counts[(added.namespace ?? TENANT) === TENANT ? "inside" : "outside"]++;
+      }
     }),
-    { seed: 146, numRuns: 100 },
+    { seed: 152, numRuns: 100 },
   );
 
-  expect(counts.passed).toBeGreaterThan(50);
-  expect(counts.refusedByDefault).toBeGreaterThan(50);
-}, 60_000);
+  expect(Math.min(...Object.values(counts))).toBeGreaterThan(10);
+}, 120_000);
+
+it("a module receives exactly the objects that its permitted selectors return, and those of another namespace only with @unconfined", async () => {
+  const counts = { inside: 0, outside: 0, refused: 0 };
+
+  await fc.assert(
+    fc.asyncProperty(
+      anyStepFor("requireResource", SELECTOR_CONDITIONS),
+      async (step) => {
+        const policies = policiesOf(step);
+        const permitted = [];
+        for (const selector of SELECTORS) {
+          const { kind, apiVersion } = typeOf(selector.kind);
+          const response = selecting(kind, selector, apiVersion);
+          if ((await refusal(step.xr, response, policies)) !== "") continue;
+          expect(isLifted(step, "requireResource", selector)).toBe(true);
+          permitted.push(selector);
+        }
+
+        for (const stored of OBJECTS) {
+          let isSeen = false;
+          const message = await refusal(
+            step.xr,
+            {},
+            {
+              ...policies,
+              required: {
+                requiredResources: { a: { items: [resourceOf(stored)] } },
+              },
+              onRun: (bytes) => (isSeen = hasItem(bytes)),
+            },
+          );
+          const isReturned = permitted.some((one) => selects(one, stored));
+
+          if (isReturned) expect(message, JSON.stringify(stored)).toBe("");
+          // Only the restricted profile hides an object.
+          if (isSeen || (message === "" && !step.input.profile))
+            expect([isReturned, isSeen], JSON.stringify(stored)).toEqual([
+              true,
+              true,
+            ]);
+          if (message !== "") counts.refused++;
+          if (isSeen)
+            counts[
+              (stored.namespace ?? TENANT) === TENANT ? "inside" : "outside"
+            ]++;
+        }
+      },
+    ),
+    { seed: 152, numRuns: 60 },
+  );
+
+  expect(Math.min(...Object.values(counts))).toBeGreaterThan(50);
+}, 120_000);
+
+function hasItem(bytes: Uint8Array): boolean {
+  const { requiredResources } = fromBinary(RunFunctionRequestSchema, bytes);
+  return requiredResources["a"].items.length > 0;
+}

@@ -39,8 +39,8 @@ const requiring = (kind: string, namespace?: string) => ({
 describe("a permit in the compositionPolicy", () => {
   it.each([
     compose(`resource == ${DEPLOYMENT})`),
-    compose('resource in Group::"apps")'),
-    compose('resource is Kind in Group::"apps")'),
+    `@unconfined ${compose('resource in Group::"apps")')}`,
+    compose(`resource in Group::"apps") when { resource == ${DEPLOYMENT} }`),
     when(`resource in [${SERVICE}, ${DEPLOYMENT}]`),
     when(`[${SERVICE}, ${DEPLOYMENT}].contains(resource)`),
     when(`context.target == "composite" || resource == ${DEPLOYMENT}`),
@@ -58,6 +58,10 @@ describe("a permit in the compositionPolicy", () => {
   it.each([
     compose(),
     compose("resource is Kind)"),
+    compose('resource in Group::"apps")'),
+    compose('resource is Kind in Group::"apps")'),
+    when(`resource in Group::"apps" && ${OWN_NAMESPACE}`),
+    when(`resource in Group::"apps" || resource == ${SERVICE}`),
     when(OWN_NAMESPACE),
     when(`resource != ${SERVICE}`),
     when(`resource == ${SERVICE} || ${OWN_NAMESPACE}`),
@@ -109,7 +113,7 @@ describe("a permit in the compositionPolicy", () => {
 
   it("keeps its exception for another spelling of the kind", async () => {
     const rules =
-      compose() +
+      `${compose()} @unconfined ` +
       compose(
         'resource in Group::"core") unless { resource == Kind::"core/Secret" }',
       );
@@ -192,11 +196,6 @@ describe("a refusal's remedy", () => {
       name: "a claim's nested XR",
       xr: nestedXr,
       metadata: { namespace: "team-a" },
-    },
-    {
-      name: "a claim's resource in a shared namespace",
-      xr: claimedXr,
-      metadata: { namespace: "shared" },
     },
     { name: "a claim's cluster-scoped resource", xr: claimedXr, metadata: {} },
   ])(
@@ -286,9 +285,7 @@ describe("a refusal's remedy", () => {
   ])("has no rule that a tenant could write", async (a) => {
     const message = await refusal(claimedXr, composing(a));
 
-    expect(message).toMatch(
-      /add a permit that names the kind .* docs\/tenants\.md\)$/u,
-    );
+    expect(message).toMatch(/add a permit [^;]* docs\/tenants\.md\)?$/u);
   });
 });
 

@@ -29,6 +29,8 @@ export interface Exchange {
   readonly logger?: Logger;
   readonly request?: Request;
   readonly response: Response | Uint8Array;
+  /** Receives the request that the module gets. */
+  readonly onRun?: (bytes: Uint8Array) => unknown;
 }
 
 const UID = "0fcde164-eaed-483f-8010-81ea6b6dc699";
@@ -77,7 +79,14 @@ export const configMap = (metadata: object = {}) =>
 export function useRefusals(): (exchange: Exchange) => Promise<string> {
   const engine = createTestPolicyEngine();
   afterAll(() => engine.close());
-  return async ({ composition, operator, logger, request, response }) => {
+  return async ({
+    composition,
+    operator,
+    logger,
+    onRun,
+    request,
+    response,
+  }) => {
     const compiled =
       operator === undefined
         ? null
@@ -86,7 +95,10 @@ export function useRefusals(): (exchange: Exchange) => Promise<string> {
     const own =
       response instanceof Uint8Array ? response : responseBytes(response);
     const run = pipelineAround(
-      fakeEngine(() => Promise.resolve(own)),
+      fakeEngine(({ bytes }) => {
+        onRun?.(bytes);
+        return Promise.resolve(own);
+      }),
       {
         ...(logger && { logger }),
         admission: testAdmission({

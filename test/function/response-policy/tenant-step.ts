@@ -24,6 +24,22 @@ export const nestedXr = labelled(clusterXr, "team-a");
 export const composing = (a) => ({ desired: { resources: { a } } });
 export const status = { resource: { status: { ok: true } } };
 
+/** A response that requires a kind by `name`, or else by `labels`. */
+export function selecting(
+  kind: string,
+  { labels, name, namespace },
+  apiVersion = "v1",
+) {
+  const match =
+    name === undefined
+      ? { case: "matchLabels", value: { labels } }
+      : { case: "matchName", value: name };
+  return {
+    requirements: { resources: { a: { apiVersion, kind, namespace, match } } },
+  };
+}
+
+export const OUTSIDE = "does not permit outside the tenant's namespace";
 export const NO_READS = "does not permit by kind (requireResource)";
 export const NO_WRITES = "does not permit by kind (composeResource)";
 
@@ -39,6 +55,7 @@ export function useTenantRefusals() {
       input = {},
       desired = {},
       observed = {},
+      required = {},
       capabilities = [Capability.CAPABILITIES],
       ...rest
     } = {},
@@ -54,6 +71,7 @@ export function useTenantRefusals() {
           resources: observed,
         },
         desired,
+        ...required,
         input: {
           ...greeterInput,
           module: { type, from: "spec.module" },

@@ -50,6 +50,20 @@ describe.skipIf(missingTool("go"))("module compare against the export", () => {
     writePipeline("head.yaml", steps);
   }
 
+  it.each([
+    { count: 1, want: "kubectl get configmap shop-gone-0 --namespace a" },
+    { count: 6, want: "kubectl get configmap --all-namespaces" },
+  ])(
+    "exports $count missing resources without the label that Crossplane removes from a deleted one",
+    async ({ count, want }) => {
+      keepPipeline(moduleStep("db", composes("db")));
+      const missing = Array.from({ length: count }, (_, at) => `gone-${at}`);
+      writeExport({ resources: ["db"], missing });
+
+      expectReport(await gate(MODULES), 2, `\n${want} --output yaml\n`);
+    },
+  );
+
   describe.each(BOTH_COMMANDS)(
     "an edit of the XRD, with %s",
     (_name, sides) => {

@@ -323,7 +323,7 @@ describe.skipIf(missingTool("go"))("cli/module/compare compare", () => {
         input: {
           module: { type: "OCI", from: "spec.module" },
           compositionPolicy:
-            'permit (principal, action == Action::"composeResource", resource in Group::"s3.example.org");',
+            '@unconfined permit (principal, action == Action::"composeResource", resource in Group::"s3.example.org");',
           configFrom: "spec.config",
           config: { size: 1 },
         },
