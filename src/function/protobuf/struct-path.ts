@@ -55,9 +55,9 @@ function entryAt(
   struct: readonly WireRange[],
   wanted: string,
 ): readonly WireRange[] | undefined {
-  const key = Buffer.from(wanted);
   // A lone surrogate encodes as U+FFFD, and would wrongly match a key with that character.
-  if (key.toString() !== wanted) return undefined;
+  if (!wanted.isWellFormed()) return undefined;
+  const key = Buffer.from(wanted);
   let found: WireRange | undefined;
   for (const piece of struct) {
     const reader = new WireReader(bytes, piece);
