@@ -4,10 +4,14 @@ import type { DesiredChange, ObjectIdentity } from "../../admission/index.js";
 import { QuickCompare } from "../protobuf/quick-compare.js";
 import type { Part } from "../protobuf/same-struct.js";
 import type { IdentityResolver } from "../state/identity.js";
-import { stringAt } from "../state/object-header.js";
+import { createStringReader } from "../state/object-header.js";
 import { sameResource } from "../state/resource.js";
 import type { State } from "../state/state.js";
 import { aliasedChanges, type NamedObject } from "./aliases.js";
+
+const SECRET_REFERENCE = ["spec", "writeConnectionSecretToRef"];
+const secretNameOf = createStringReader(...SECRET_REFERENCE, "name");
+const secretNamespaceOf = createStringReader(...SECRET_REFERENCE, "namespace");
 
 /**
  * Compares two desired states by value, not by encoding. Returns the composite resource's change
@@ -79,17 +83,13 @@ export function newSecretNamespace(
   after: State,
 ): string {
   if (name === null || change === "remove") return "";
-  const read = ({ resources }: State, field: "name" | "namespace") => {
-    const resource = resources.get(name);
-    return resource
-      ? stringAt(resource, "spec", "writeConnectionSecretToRef", field)
-      : "";
-  };
-  const namespace = read(after, "namespace");
-  if (namespace === "" || change === "add") return namespace;
+  const now = after.resources.get(name);
+  const namespace = now ? secretNamespaceOf(now) : "";
+  const old = before.resources.get(name);
+  if (namespace === "" || change === "add" || !old || !now) return namespace;
   const isUnchanged =
-    namespace === read(before, "namespace") &&
-    read(after, "name") === read(before, "name");
+    secretNamespaceOf(old) === namespace &&
+    secretNameOf(old) === secretNameOf(now);
   return isUnchanged ? "" : namespace;
 }
 

@@ -92,6 +92,25 @@ export class HeaderReader {
   }
 }
 
+/** Returns {@link stringAt} for one path, with the fast pass of {@link HeaderReader}. */
+export function createStringReader(
+  ...path: string[]
+): (resource: Part) => string {
+  const levels = path.map((key, at): [Field] => [
+    new Field(key, at < path.length - 1 ? tag.struct : tag.string),
+  ]);
+  return (resource) => {
+    const { bytes, pieces } = bodyOf(resource);
+    let range = pieces.length === 1 ? pieces[0] : undefined;
+    for (const level of levels)
+      range =
+        range && scan(bytes, range.start, range.end, level)
+          ? level[0]
+          : undefined;
+    return range ? decodeKey(bytes, range) : stringAt(resource, ...path);
+  };
+}
+
 /** A Struct key, and the range where {@link scan} last found its value. */
 class Field {
   readonly key: Uint8Array;
