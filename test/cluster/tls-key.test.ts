@@ -90,8 +90,17 @@ it("a restore excludes the TLS Secret, and recovers if it was restored with anot
     inWorkspace(file),
   );
   run("openssl", [
-    ...["req", "-x509", "-newkey", "rsa:2048", "-nodes", "-subj", "/CN=old"],
-    ...["-keyout", key, "-out", certificate],
+    "req",
+    "-x509",
+    "-newkey",
+    "rsa:2048",
+    "-nodes",
+    "-subj",
+    "/CN=old",
+    "-keyout",
+    key,
+    "-out",
+    certificate,
   ]);
   const [keyPem, pem] = [key, certificate].map((file) =>
     readFileSync(file, "utf8"),

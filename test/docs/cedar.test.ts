@@ -61,8 +61,14 @@ const DECISIONS = [
   },
   { request: "`composeResource modify example.org/XApp`", want: "permit" },
   {
-    request: "`requireResource core/ConfigMap shared-settings`",
+    request:
+      "`requireResource core/ConfigMap shared-settings team-a` for `team-a`",
     want: "permit",
+  },
+  {
+    request:
+      "`requireResource core/ConfigMap shared-settings team-b` for `team-a`",
+    want: "deny",
   },
   {
     request:
@@ -220,7 +226,9 @@ function parseRequest(text: string): [Principal, AuthorizationRequest] {
     xrKind: "XApp",
     claimKind: "",
   };
-  const [first = "", second = ""] = (match["rest"] ?? "").trim().split(" ");
+  const [first = "", second = "", third = ""] = (match["rest"] ?? "")
+    .trim()
+    .split(" ");
   switch (match["action"]) {
     case "pullModule":
       return [principal, { action: "pullModule", location: first }];
@@ -295,7 +303,7 @@ function parseRequest(text: string): [Principal, AuthorizationRequest] {
           kind: first,
           name: value === undefined ? key : null,
           labels: value === undefined ? null : [[key, value]],
-          namespace: null,
+          namespace: third || null,
         },
       ];
     }

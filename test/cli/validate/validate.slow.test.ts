@@ -1016,9 +1016,16 @@ ${name}:
           want: "core/ConfigMap, core/Secret",
         },
         {
-          name: "a group",
-          policy: permit('resource in Group::"s3.aws.m.upbound.io")'),
+          name: "an unconfined group",
+          policy: `@unconfined ${permit('resource in Group::"s3.aws.m.upbound.io")')}`,
           want: "s3.aws.m.upbound.io/*",
+        },
+        {
+          name: "a group that names one of its kinds",
+          policy: permit(
+            'resource in Group::"apps") when { resource == Kind::"apps/Deployment" || context.name == "a" }',
+          ),
+          want: "apps/Deployment",
         },
         {
           name: "a kind in a condition, for one tenant",

@@ -316,7 +316,7 @@ describe("loader/oci/registry: credentials", () => {
     expect(error.message).toContain("(it has: none)");
     expect(missing.code).toBe("pull-credential-missing");
     expect(missing.message).toBe(
-      `cannot resolve module: module OCI ${registry.authority}/a/b:v1: module.oci.credentials names "regcred", expected a credential of that name on the pipeline step, got none`,
+      `cannot resolve module: module OCI ${registry.authority}/a/b:v1: module.oci.credentials names "regcred", expected a credential of that name on the pipeline step, got none: the step does not list it, or it is optional and its Secret does not exist`,
     );
     expect(registry.requests).toEqual([]);
   });

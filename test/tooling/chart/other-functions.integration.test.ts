@@ -68,8 +68,12 @@ async function renderBeside(spec: object | undefined): Promise<string> {
   const { stdout } = await promisify(execFile)(
     "helm",
     [
-      ...["template", "test", CHART, `--set=package=${PACKAGE}`],
-      ...["--dry-run=server", "--disable-openapi-validation"],
+      "template",
+      "test",
+      CHART,
+      `--set=package=${PACKAGE}`,
+      "--dry-run=server",
+      "--disable-openapi-validation",
       `--kubeconfig=${join(dir, "kubeconfig")}`,
       "--api-versions=pkg.crossplane.io/v1/Function",
     ],
