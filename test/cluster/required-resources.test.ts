@@ -4,7 +4,7 @@ import { beforeAll, describe, expect, it } from "vitest";
 import { codeBlock } from "../support/code-blocks.js";
 import { run } from "./command.js";
 import { resendsRequirements } from "./crossplane-version.js";
-import { compositionManifest, define } from "./definitions.js";
+import { define } from "./definitions.js";
 import { hookStepWithoutProfile } from "./hook-step.js";
 import {
   create,
@@ -51,12 +51,8 @@ function platformStep() {
 }
 
 function setPipeline(name: string, step: object): void {
-  const composition = compositionManifest(name);
-  composition.spec.pipeline = [step];
-  kubectl(
-    ["apply", "--server-side", "--force-conflicts", "-f", "-"],
-    composition,
-  );
+  const patch = JSON.stringify({ spec: { pipeline: [step] } });
+  kubectl(["patch", "composition", name, "--type=merge", "--patch", patch]);
 }
 
 /** The module copies what it receives into a ConfigMap. */

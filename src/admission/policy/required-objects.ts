@@ -3,6 +3,7 @@
  * evaluated through the selectors that match it.
  */
 import { escaped, quoted } from "../../common/errors.js";
+import { yieldToEventLoop } from "../../util/yield.js";
 import type { RequireResourceRequest, ResourceKind } from "../cedar/actions.js";
 import { AdmissionError } from "../error.js";
 import { notPermittedByDefault, remedyFor } from "./confinement-refusal.js";
@@ -54,6 +55,7 @@ const MATCH_ALL: Labels = [];
 
 /** Covers every combination of eight labels. Only those that a policy reads count. */
 const MAX_LABEL_SETS = 256;
+const SELECTORS_PER_TURN = 256;
 
 /**
  * Whether the restricted profile shows an object: both policies permit selecting it by its name, by all
@@ -102,7 +104,9 @@ export async function admitReceived(
     throw new AdmissionError(
       "require-refused",
       `module ${module} would receive ${escaped(kind, 512)}${owner} (${where()}), ${refusal.reason}: Crossplane sends the step's requirements, and what a step of this name last required; remove the requirement or rename the step, or, ${refusal.remedy}`,
-      { detail: `the object is ${quoted(`${namespace}/${name}`, 512)}` },
+      {
+        detail: `the refused required resource is ${quoted(namespace ? `${namespace}/${name}` : name, 512)}`,
+      },
     );
   }
 }
@@ -129,25 +133,43 @@ export function createObjectCheck(
     ...literals.flatMap((one) => [...one.namespaces]),
     UNNAMED_NAMESPACE,
   ];
-  const isAllowed = async (selector: RequireResourceRequest) =>
-    (await isLifted(
-      () => selector,
-      selectsOtherNamespace(selector, tenantNamespace),
-    )) && (await refusingLayer(evaluators, selector)) === null;
-  /** The last object whose whole kind the module may list in that namespace. */
-  let listed: RequiredObject | undefined;
+  let evaluated = 0;
+  async function isAllowed(selector: RequireResourceRequest) {
+    // Cached decisions do not yield the thread, and the tenant chooses the number of objects.
+    if (++evaluated % SELECTORS_PER_TURN === 0) await yieldToEventLoop();
+    const isOutside = selectsOtherNamespace(selector, tenantNamespace);
+    return (
+      (await isLifted(() => selector, isOutside)) &&
+      (await refusingLayer(evaluators, selector)) === null
+    );
+  }
+  /** The last permitted list. It usually covers the next object, which the same selector returned. */
+  let listed: Listed | undefined;
 
   return async (object) => {
-    const { kind, namespace } = object;
-    if (listed?.kind === kind && listed.namespace === namespace) return null;
-    const labelSets = () => subsetsOf(object.labels(), isRead);
+    if (listed && isListed(object, listed)) return null;
+    const labelSets = () => labelSetsOf(object.labels(), isRead);
     for (const selector of selectorsFor(object, namespaces, labelSets)) {
       if (!(await isAllowed(selector))) continue;
-      if (selector.labels === MATCH_ALL) listed = object;
+      if (selector.labels) listed = { object, labels: selector.labels };
       return null;
     }
     return await refusalOf(object, tenantNamespace, layers);
   };
+}
+
+/** An object, and the labels of a permitted selector that matches it. */
+interface Listed {
+  readonly object: RequiredObject;
+  readonly labels: Labels;
+}
+
+function isListed(next: RequiredObject, { object, labels }: Listed): boolean {
+  if (next.kind !== object.kind || next.namespace !== object.namespace)
+    return false;
+  if (labels.length === 0) return true;
+  const own = new Map(next.labels());
+  return labels.every(([key, value]) => own.get(key) === value);
 }
 
 /** Explains the refusal of a selector for the object's name. */
@@ -212,22 +234,32 @@ function* selectorsFor(
 }
 
 /**
- * Yields the non-empty subsets of an object's labels that the policies can tell apart. A rule may exclude
- * a label that the object has, and that the module's selector omits.
+ * Yields the subsets of an object's labels that the policies can tell apart, the smallest first. A rule may
+ * exclude a label that the object has, and that the module's selector omits.
  */
-function* subsetsOf(
+function* labelSetsOf(
   labels: Labels,
   isRead: (key: string) => boolean,
 ): Generator<Labels> {
   const read = labels.filter(([key]) => isRead(key));
   // To a policy, all other labels are alike.
   const other = labels.find(([key]) => !isRead(key));
-  const count = Math.min(2 ** read.length, MAX_LABEL_SETS);
-  for (let omitted = 0; omitted < count; omitted++) {
-    const subset = read.filter(
-      (_, at) => Math.floor(omitted / 2 ** at) % 2 < 1,
-    );
-    if (subset.length > 0) yield subset;
+  for (const subset of subsetsOf(read).take(MAX_LABEL_SETS)) {
+    yield subset;
     if (other) yield [...subset, other];
   }
+  if (other) yield [other];
+  yield labels;
+}
+
+/** Yields the non-empty subsets of a list, by size. */
+function* subsetsOf<T>(items: readonly T[]): Generator<T[]> {
+  function* ofSize(size: number, from: number): Generator<T[]> {
+    if (size === 0) yield [];
+    else
+      for (const [offset, item] of items.slice(from).entries())
+        for (const rest of ofSize(size - 1, from + offset + 1))
+          yield [item, ...rest];
+  }
+  for (let size = 1; size <= items.length; size++) yield* ofSize(size, 0);
 }

@@ -14,14 +14,16 @@ import type { RequiredResource } from "./required-resources.js";
 import type { ResponseLayers } from "./response-layer.js";
 
 /** An entry of a step's `requirements.requiredResources`. */
-export type StepRequirement = Pick<
+export interface StepRequirement extends Pick<
   RequiredResource,
   "key" | "kind" | "name" | "labels" | "namespace"
->;
+> {
+  readonly scope: "cluster" | "namespaced" | "unknown";
+}
 
 export interface RequirementRefusal {
   readonly message: string;
-  /** Whether every matching object is refused, whatever its name, labels and scope. */
+  /** Whether every matching object is refused, whatever the requirement leaves open. */
   readonly isCertain: boolean;
 }
 
@@ -35,32 +37,60 @@ export async function requirementRefusals(
 ): Promise<RequirementRefusal[]> {
   const check = createObjectCheck(tenantNamespace, layers);
   const refusals: RequirementRefusal[] = [];
-  for (const { key, kind, name, labels, namespace } of requirements) {
+  for (const requirement of requirements) {
+    const { key, kind, name, labels } = requirement;
     if (kind === null) continue;
-    const object: RequiredObject = {
-      kind,
-      name: name ?? "",
-      namespace: namespace ?? (name === null ? UNNAMED_NAMESPACE : ""),
-      labels: () => labels ?? [],
-    };
-    const isHidden =
-      layers.isDefaultDeny &&
-      !(await mayRequire(object, tenantNamespace, layers));
-    const refusal = isHidden ? null : await check(object);
-    if (refusal === null) continue;
+    for (const [namespace, condition] of namespacesOf(requirement)) {
+      const object: RequiredObject = {
+        kind,
+        name: name ?? "",
+        namespace,
+        labels: () => labels ?? [],
+      };
+      const isHidden =
+        layers.isDefaultDeny &&
+        !(await mayRequire(object, tenantNamespace, layers));
+      const refusal = isHidden ? null : await check(object);
+      if (refusal === null) continue;
 
-    const widest = liftOf(liftingPermits(layers, action), kind);
-    const isOutside = isOtherNamespace(namespace ?? "", tenantNamespace);
-    const selector = actions[action].describe(
-      { action, kind, name, labels, namespace },
-      `requirement ${quoted(key, 253)}`,
-    );
-    const where =
-      name === null && namespace === null ? " in any namespace" : "";
-    refusals.push({
-      message: `the step requires ${selector}${where}, ${refusal.reason}: remove the requirement, or, ${refusal.remedy}`,
-      isCertain: widest === null || (widest === "named" && isOutside),
-    });
+      const selector = actions[action].describe(
+        { ...requirement, action, kind },
+        `requirement ${quoted(key, 253)}`,
+      );
+      const widest = liftOf(liftingPermits(layers, action), kind);
+      const isOutside =
+        namespace !== UNNAMED_NAMESPACE &&
+        isOtherNamespace(namespace, tenantNamespace);
+      refusals.push({
+        message: `the step requires ${selector}${condition}, ${refusal.reason}: remove the requirement, or, ${refusal.remedy}`,
+        isCertain:
+          widest === null ||
+          (widest === "named" && isOutside) ||
+          (name !== null && !readsLabels(layers)),
+      });
+    }
   }
   return refusals;
+}
+
+/** The namespaces of the objects that a requirement can select, each with its text for the message. */
+function namespacesOf({
+  name,
+  namespace,
+  scope,
+}: StepRequirement): [string, string][] {
+  if (scope === "cluster") return [["", ""]];
+  if (namespace !== null || name !== null) return [[namespace ?? "", ""]];
+  if (scope === "namespaced")
+    return [[UNNAMED_NAMESPACE, " in all namespaces"]];
+  return [
+    ["", ", if that kind is cluster-scoped"],
+    [UNNAMED_NAMESPACE, " in all namespaces, if that kind is namespaced"],
+  ];
+}
+
+function readsLabels({ composition, operator }: ResponseLayers): boolean {
+  return [composition, operator].some(
+    (layer) => layer?.policy.responseRules.selectorLiterals?.labelKeys.size,
+  );
 }

@@ -8,6 +8,7 @@ import {
 } from "../../admission/index.js";
 import type { Logger } from "../../common/ports.js";
 import { isSecretKind } from "../../function/index.js";
+import { scopeOfKind } from "../crossplane/kinds.js";
 import type { Selector } from "./composition.js";
 
 /** A step, with the XR that it runs for. */
@@ -35,6 +36,7 @@ export function refusedRequirements(
       name: match.kind === "name" ? match.name : null,
       labels: match.kind === "labels" ? [...match.labels] : null,
       namespace: namespace || null,
+      scope: scopeOfKind(apiVersion, kind, null),
     })),
     logger,
   );

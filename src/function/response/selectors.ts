@@ -160,13 +160,21 @@ function readSelector(
   // Crossplane lists all objects if the selector has neither a name nor labels, and since 2.4 also
   // if the name is empty.
   const matchName = (name && textOf(name)) || null;
+  const kind = resourceKindOf(apiVersion, textOf(texts.kind));
+  // Crossplane treats an empty namespace as unset, and searches all namespaces.
+  const namespace = textOf(texts.namespace) || null;
+  if (matchName === null) {
+    const matchLabels = readLabels(bytes, labels ?? [], budget);
+    return { apiVersion, kind, name: null, labels: matchLabels, namespace };
+  }
+  // Crossplane's cache has the key `<namespace>/<name>`, so such a name reaches that namespace.
+  const slash = matchName.indexOf("/");
   return {
     apiVersion,
-    kind: resourceKindOf(apiVersion, textOf(texts.kind)),
-    name: matchName,
-    labels: matchName === null ? readLabels(bytes, labels ?? [], budget) : null,
-    // Crossplane treats an empty namespace as unset, and searches all namespaces.
-    namespace: textOf(texts.namespace) || null,
+    kind,
+    name: slash > 0 ? matchName.slice(slash + 1) : matchName,
+    labels: null,
+    namespace: slash > 0 ? matchName.slice(0, slash) : namespace,
   };
 }
 

@@ -57,6 +57,11 @@ const requiring = (selector: object) => ({
 describe("validate: a tenant step's requirement", () => {
   it.each([
     { name: "without a permit", selector: OWN },
+    {
+      name: "that a rule for another name misses",
+      selector: OWN,
+      rules: read(CONFIG_MAPS, 'context has name && context.name == "a"'),
+    },
     { name: "by labels", selector: { matchLabels: { a: "b" } } },
     {
       name: "with a group's permit",
@@ -92,8 +97,8 @@ describe("validate: a tenant step's requirement", () => {
   it.each([
     {
       name: "kind's scope",
-      selector: { matchLabels: { a: "b" } },
-      rules: read(CONFIG_MAPS),
+      selector: { apiVersion: "example.org/v1", kind: "Zone" },
+      rules: read('== Kind::"example.org/Zone"'),
     },
     {
       name: "object's labels",
@@ -118,6 +123,11 @@ describe("validate: a tenant step's requirement", () => {
       name: "with @unconfined",
       selector: FOREIGN,
       rules: `@unconfined ${read("")}`,
+    },
+    {
+      name: "for a list of a cluster-scoped kind",
+      selector: { kind: "Namespace", matchLabels: { a: "b" } },
+      rules: read('== Kind::"core/Namespace"'),
     },
     { name: "that the profile hides", selector: FOREIGN, input: PROFILE },
     {

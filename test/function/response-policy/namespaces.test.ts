@@ -47,6 +47,8 @@ describe.each([
     { labels: { app: "shop" } },
     { name: "" },
     { labels: {}, namespace: "" },
+    { name: "platform/a" },
+    { name: "platform/a", namespace: "team-a" },
   ])("needs @unconfined for the selector %j", async (selector) => {
     const response = selecting("Secret", selector);
 
@@ -160,6 +162,12 @@ describe("the connection Secret of a claim's managed resource", () => {
     ).toBe("");
   });
 
+  it("is refused with the remedy that keeps other Secrets closed", async () => {
+    expect(await refusal(claimedXr, bucket("platform"), { rules })).toMatch(
+      /set spec\.writeConnectionSecretToRef\.namespace .* every Secret$/u,
+    );
+  });
+
   it("may stay where an earlier step put it, but not change to another one there", async () => {
     const request = { ...bucket("platform"), rules };
 
@@ -210,6 +218,16 @@ describe("a refusal for another namespace", () => {
     expect(await reading({ labels: {}, namespace })).not.toBe("");
   });
 
+  it("points to an example that adds to one namespace", async () => {
+    const rules = codeBlock("docs/tenants.md", "cedar", "dashboards");
+    const adding = (metadata) =>
+      refusal(claimedXr, composing(configMap(metadata)), { rules });
+
+    expect(await adding({ namespace: "dashboards" })).toBe("");
+    expect(await adding({ namespace: "dashboards", name: "a" })).not.toBe("");
+    expect(await adding({ namespace: "platform" })).not.toBe("");
+  });
+
   it("is not avoided by the rule for a forgotten namespace", async () => {
     const forgotten = selecting("Secret", { name: "db" });
     const message = await refusal(namespacedXr, forgotten);
@@ -220,7 +238,7 @@ describe("a refusal for another namespace", () => {
       await refusal(namespacedXr, selecting("Secret", { labels: {} }), {
         rules,
       }),
-    ).toContain(OUTSIDE);
+    ).toContain("does not permit (requireResource)");
   });
 });
 
@@ -239,6 +257,14 @@ describe("a list type", () => {
       expect(message).not.toContain("Kind::");
     },
   );
+
+  it("is not assumed for a provider's kind that a module composes", async () => {
+    const response = composing(object("ec2.example.org/v1", "PrefixList"));
+
+    expect(await refusal(namespacedXr, response)).toContain(
+      'Kind::"ec2.example.org/PrefixList"',
+    );
+  });
 
   it("differs from a real kind that ends in List, which a permit can name", async () => {
     const rules = read('resource == Kind::"core/PrefixList")');

@@ -62,6 +62,16 @@ describe("a required resource that no lifting permit covers", () => {
       rules: named("ConfigMap"),
     },
     {
+      name: "after one with the permitted label",
+      items: ["yes", "no"].map((shared) =>
+        item("ConfigMap", "team-a", { labels: { shared } }),
+      ),
+      rules: named(
+        "ConfigMap",
+        'context has labels && context.labels has shared && context.labels.shared == "yes"',
+      ),
+    },
+    {
       name: "with another name",
       items: [SETTINGS],
       rules: named("ConfigMap", 'context has name && context.name == "b"'),
@@ -179,6 +189,22 @@ describe("the module receives", () => {
   ])("$name", async ({ items, ...options }) => {
     expect(await outcome(items, options)).toBe("seen");
   });
+});
+
+it("the check of many objects yields the thread, also if its decisions are cached", async () => {
+  const rules = named("ConfigMap", "context has name");
+  const items = Array(1_000).fill(SETTINGS);
+  await outcome([SETTINGS], { rules });
+  let turns = 0;
+  let timer = setImmediate(function count() {
+    turns++;
+    timer = setImmediate(count);
+  });
+
+  expect(await outcome(items, { rules })).toBe("seen");
+
+  clearImmediate(timer);
+  expect(turns).toBeGreaterThan(5);
 });
 
 describe("the module runs without the object", () => {

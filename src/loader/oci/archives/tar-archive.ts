@@ -1,6 +1,6 @@
 import { quoted } from "../../../common/errors.js";
 import type { LoaderError } from "../../error.js";
-import { yieldToEventLoop } from "./yield.js";
+import { yieldToEventLoop } from "../../../util/yield.js";
 import { badArchive } from "./bad-archive.js";
 import type { ByteReader } from "./byte-reader.js";
 import { nameOf, checkGlobalHeader } from "./tar-extended.js";

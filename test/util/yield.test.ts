@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
-import { yieldToEventLoop } from "../../../../src/loader/oci/archives/yield.js";
+import { yieldToEventLoop } from "../../src/util/yield.js";
 
-describe("loader/oci/archives/yield", () => {
+describe("util/yield", () => {
   it("resumes one waiter per event loop turn, in order", async () => {
     const { turn, stop } = countTurns();
     const resumed: { name: string; turn: number }[] = [];
