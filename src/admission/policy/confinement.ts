@@ -67,12 +67,13 @@ export function isOtherNamespace(
   return namespace !== "" && namespace !== tenantNamespace;
 }
 
-/** Without a namespace, a name matches only a cluster-scoped object, but a list covers all namespaces. */
+/** Without a namespace, a list covers all namespaces, and a plain name matches only a cluster-scoped object. */
 export function selectsOtherNamespace(
   { name, namespace }: RequireResourceRequest,
   tenantNamespace: string,
 ): boolean {
-  return namespace === null ? name === null : namespace !== tenantNamespace;
+  if (namespace !== null) return namespace !== tenantNamespace;
+  return name === null || name.includes("/");
 }
 
 /**

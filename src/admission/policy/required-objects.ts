@@ -186,7 +186,8 @@ async function refusalOf(
     namespace: namespace || null,
   });
   const isOutside = isOtherNamespace(namespace, tenantNamespace);
-  const refused = { kind, namespace, isOutside };
+  const stated = namespace === UNNAMED_NAMESPACE ? "" : namespace;
+  const refused = { kind, namespace: stated, isOutside };
   if (refusing === null)
     return {
       reason: notPermittedByDefault(action, layers, refused),
@@ -234,8 +235,8 @@ function* selectorsFor(
 }
 
 /**
- * Yields the subsets of an object's labels that the policies can tell apart, the smallest first. A rule may
- * exclude a label that the object has, and that the module's selector omits.
+ * Yields the subsets of an object's labels that the policies can tell apart. Most rules accept the whole
+ * set, but one may exclude a label that the object has, and that the module's selector omits.
  */
 function* labelSetsOf(
   labels: Labels,
@@ -244,12 +245,12 @@ function* labelSetsOf(
   const read = labels.filter(([key]) => isRead(key));
   // To a policy, all other labels are alike.
   const other = labels.find(([key]) => !isRead(key));
+  if (read.length > 0) yield read;
   for (const subset of subsetsOf(read).take(MAX_LABEL_SETS)) {
     yield subset;
     if (other) yield [...subset, other];
   }
   if (other) yield [other];
-  yield labels;
 }
 
 /** Yields the non-empty subsets of a list, by size. */

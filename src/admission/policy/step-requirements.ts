@@ -61,12 +61,14 @@ export async function requirementRefusals(
       const isOutside =
         namespace !== UNNAMED_NAMESPACE &&
         isOtherNamespace(namespace, tenantNamespace);
+      const isExact =
+        name !== null && (requirement.scope !== "unknown" || namespace === "");
       refusals.push({
         message: `the step requires ${selector}${condition}, ${refusal.reason}: remove the requirement, or, ${refusal.remedy}`,
         isCertain:
           widest === null ||
           (widest === "named" && isOutside) ||
-          (name !== null && !readsLabels(layers)),
+          (isExact && !readsLabels(layers)),
       });
     }
   }

@@ -168,7 +168,7 @@ function readSelector(
     return { apiVersion, kind, name: null, labels: matchLabels, namespace };
   }
   // Crossplane's cache has the key `<namespace>/<name>`, so such a name reaches that namespace.
-  const slash = matchName.indexOf("/");
+  const slash = namespace === null ? matchName.indexOf("/") : -1;
   return {
     apiVersion,
     kind,

@@ -48,7 +48,6 @@ describe.each([
     { name: "" },
     { labels: {}, namespace: "" },
     { name: "platform/a" },
-    { name: "platform/a", namespace: "team-a" },
   ])("needs @unconfined for the selector %j", async (selector) => {
     const response = selecting("Secret", selector);
 
@@ -204,6 +203,17 @@ describe("a refusal for another namespace", () => {
         /@unconfined.*"Other namespaces" in docs\/tenants\.md$/u,
       );
       expect(message).not.toContain("permit (principal");
+    },
+  );
+
+  it.each(["", OWN])(
+    "first advises the tenant's namespace for a list that has none, with the rules %j",
+    async (rules) => {
+      const response = selecting("Secret", { labels: {} });
+
+      expect(await refusal(namespacedXr, response, { rules })).toMatch(
+        /in the tenant's namespace.*@unconfined/u,
+      );
     },
   );
 
