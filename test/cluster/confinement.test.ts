@@ -1,5 +1,5 @@
 /** The default for a tenant's module, and what Crossplane itself does and does not confine. */
-import { beforeAll, describe, expect, it } from "vitest";
+import { beforeAll, describe, expect, it, onTestFinished, vi } from "vitest";
 
 import { codeBlock } from "../support/code-blocks.js";
 import { run } from "./command.js";
@@ -8,6 +8,7 @@ import { hookStepWithoutProfile } from "./hook-step.js";
 import {
   create,
   createNamespace,
+  kubectl,
   kubectlEnv,
   labelled,
   list,
@@ -247,6 +248,16 @@ it("the upgrade page finds a Usage only if it locks an object of another namespa
     configMap({ name: "user", namespace }),
     configMap({ name: "used", namespace }),
   );
+  const usages = () => list("usages.protection.crossplane.io", "-n", namespace);
+  // A Usage remains while its user exists, and would block the deletion of both namespaces.
+  onTestFinished(async () => {
+    tenant.edit({ hook: null });
+    kubectl(["delete", "configmap", "user", "-n", namespace]);
+    await vi.waitUntil(() => usages().length === 0, {
+      timeout: 180_000,
+      interval: 1_000,
+    });
+  });
   const usage = (name: string, of: object) => ({
     resource: {
       apiVersion: "protection.crossplane.io/v1beta1",
@@ -263,9 +274,7 @@ it("the upgrade page finds a Usage only if it locks an object of another namespa
 
   tenant.setHook({ desired: { resources } });
 
-  await expect
-    .poll(() => list("usages.protection.crossplane.io", "-n", namespace))
-    .toHaveLength(3);
+  await expect.poll(usages).toHaveLength(3);
   expect(findWritten(namespace)).toEqual([
     `Usage foreign, of an object in "${VICTIM}": written by LockingApp ${namespace}/shop`,
   ]);

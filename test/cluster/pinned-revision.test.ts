@@ -67,7 +67,7 @@ async function defineWithLaxRevision(): Promise<string> {
   define("PinnedApp", "Claim", [
     platform,
     hookStepWithoutProfile(
-      'permit (principal, action == Action::"composeResource", resource) when { resource in [Kind::"core/ConfigMap", Kind::"apiextensions.crossplane.io/EnvironmentConfig"] };',
+      '@unconfined permit (principal, action == Action::"composeResource", resource) when { resource in [Kind::"core/ConfigMap", Kind::"apiextensions.crossplane.io/EnvironmentConfig"] };',
     ),
   ]);
   const revisions = () =>
