@@ -73,6 +73,7 @@ export function selectsOtherNamespace(
   tenantNamespace: string,
 ): boolean {
   if (namespace !== null) return namespace !== tenantNamespace;
+  // Crossplane 1 ignores a stated namespace, and then reads a name with a slash as `<namespace>/<name>`.
   return name === null || name.includes("/");
 }
 

@@ -5,8 +5,13 @@
 import { escaped, quoted } from "../../common/errors.js";
 import { yieldToEventLoop } from "../../util/yield.js";
 import type { RequireResourceRequest, ResourceKind } from "../cedar/actions.js";
+import type { SelectorLiterals } from "../cedar/rules/selector-literals.js";
 import { AdmissionError } from "../error.js";
-import { notPermittedByDefault, remedyFor } from "./confinement-refusal.js";
+import {
+  IF_SAFE,
+  notPermittedByDefault,
+  remedyFor,
+} from "./confinement-refusal.js";
 import { isOtherNamespace, selectsOtherNamespace } from "./confinement.js";
 import { createLiftCheck } from "./lifts.js";
 import {
@@ -24,10 +29,7 @@ export interface RequiredObject {
   readonly name: string;
   /** "" for a cluster-scoped object. */
   readonly namespace: string;
-  /**
-   * Returns the object's labels, sorted by key. Called only if neither a match-all selector nor a
-   * name selector is permitted.
-   */
+  /** Decodes the object's labels, sorted by key. Most policies need no labels. */
   readonly labels: () => Labels;
 }
 
@@ -51,6 +53,7 @@ export interface ObjectRefusal {
 export const UNNAMED_NAMESPACE = "unnamed.invalid";
 
 const action = "requireResource";
+/** One array, because `isRepeated` compares the parts of a request by identity. */
 const MATCH_ALL: Labels = [];
 
 /** Covers every combination of eight labels. Only those that a policy reads count. */
@@ -98,12 +101,12 @@ export async function admitReceived(
     const refusal = await check({ kind, name, namespace, labels });
     if (refusal === null) continue;
     // The tenant reads the message, so only the log names the object.
-    const owner = isOtherNamespace(namespace, tenantNamespace)
+    const ofNamespace = isOtherNamespace(namespace, tenantNamespace)
       ? " of another namespace"
       : "";
     throw new AdmissionError(
       "require-refused",
-      `module ${module} would receive ${escaped(kind, 512)}${owner} (${where()}), ${refusal.reason}: Crossplane sends the step's requirements, and what a step of this name last required; remove the requirement or rename the step, or, ${refusal.remedy}`,
+      `module ${module} would receive ${escaped(kind, 512)}${ofNamespace} (${where()}), ${refusal.reason}: Crossplane sends the step's requirements, and what a step of this name last required; remove the requirement or rename the step, or, ${refusal.remedy}`,
       {
         detail: `the refused required resource is ${quoted(namespace ? `${namespace}/${name}` : name, 512)}`,
       },
@@ -123,9 +126,7 @@ export function createObjectCheck(
 ): ObjectCheck {
   const evaluators = evaluatingLayers(layers, action);
   const isLifted = createLiftCheck(layers, action);
-  const literals = [layers.composition, layers.operator].flatMap(
-    (layer) => layer?.policy.responseRules.selectorLiterals ?? [],
-  );
+  const literals = selectorLiteralsIn(layers);
   const isRead = (key: string) =>
     literals.some(({ labelKeys }) => labelKeys.has(key));
   const namespaces = [
@@ -143,28 +144,40 @@ export function createObjectCheck(
       (await refusingLayer(evaluators, selector)) === null
     );
   }
-  /** The last permitted list. It usually covers the next object, which the same selector returned. */
-  let listed: Listed | undefined;
+  /** It usually covers the next object, which the same selector returned. */
+  let lastList: PermittedList | undefined;
 
   return async (object) => {
-    if (listed && isListed(object, listed)) return null;
+    if (lastList && isInList(object, lastList)) return null;
     const labelSets = () => labelSetsOf(object.labels(), isRead);
     for (const selector of selectorsFor(object, namespaces, labelSets)) {
       if (!(await isAllowed(selector))) continue;
-      if (selector.labels) listed = { object, labels: selector.labels };
+      if (selector.labels) lastList = { object, labels: selector.labels };
       return null;
     }
     return await refusalOf(object, tenantNamespace, layers);
   };
 }
 
+export function selectorLiteralsIn({
+  composition,
+  operator,
+}: ResponseLayers): SelectorLiterals[] {
+  return [composition, operator].flatMap(
+    (layer) => layer?.policy.responseRules.selectorLiterals ?? [],
+  );
+}
+
 /** An object, and the labels of a permitted selector that matches it. */
-interface Listed {
+interface PermittedList {
   readonly object: RequiredObject;
   readonly labels: Labels;
 }
 
-function isListed(next: RequiredObject, { object, labels }: Listed): boolean {
+function isInList(
+  next: RequiredObject,
+  { object, labels }: PermittedList,
+): boolean {
   if (next.kind !== object.kind || next.namespace !== object.namespace)
     return false;
   if (labels.length === 0) return true;
@@ -199,7 +212,7 @@ async function refusalOf(
     remedy:
       isOutside && refusing.layer === layers.composition
         ? remedyFor(action, layers, refused)
-        : "if that is safe for every tenant, permit it in that policy",
+        : `${IF_SAFE}, permit it in that policy`,
   };
 }
 
@@ -214,7 +227,7 @@ async function refusingLayer(
 
 /**
  * Yields selectors that match an object, starting with those that many objects share.
- * @param ignoredNamespaces a selector for a cluster-scoped object may have these, to no effect
+ * @param ignoredNamespaces those to try for a cluster-scoped object, for which the API server ignores them
  */
 function* selectorsFor(
   { kind, name, namespace: own }: RequiredObject,

@@ -8,6 +8,7 @@ import {
   createObjectCheck,
   mayRequire,
   type RequiredObject,
+  selectorLiteralsIn,
   UNNAMED_NAMESPACE,
 } from "./required-objects.js";
 import type { RequiredResource } from "./required-resources.js";
@@ -36,6 +37,9 @@ export async function requirementRefusals(
   layers: ResponseLayers,
 ): Promise<RequirementRefusal[]> {
   const check = createObjectCheck(tenantNamespace, layers);
+  const readsLabels = selectorLiteralsIn(layers).some(
+    ({ labelKeys }) => labelKeys.size > 0,
+  );
   const refusals: RequirementRefusal[] = [];
   for (const requirement of requirements) {
     const { key, kind, name, labels } = requirement;
@@ -68,7 +72,7 @@ export async function requirementRefusals(
         isCertain:
           widest === null ||
           (widest === "named" && isOutside) ||
-          (isExact && !readsLabels(layers)),
+          (isExact && !readsLabels),
       });
     }
   }
@@ -89,10 +93,4 @@ function namespacesOf({
     ["", ", if that kind is cluster-scoped"],
     [UNNAMED_NAMESPACE, " in all namespaces, if that kind is namespaced"],
   ];
-}
-
-function readsLabels({ composition, operator }: ResponseLayers): boolean {
-  return [composition, operator].some(
-    (layer) => layer?.policy.responseRules.selectorLiterals?.labelKeys.size,
-  );
 }

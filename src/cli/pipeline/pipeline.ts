@@ -24,7 +24,7 @@ import type {
   StepResult,
 } from "../crossplane/reconcile.js";
 import type { KubernetesObject } from "../files/objects/kubernetes-object.js";
-import type { Step } from "./composition.js";
+import type { Selector, Step } from "./composition.js";
 import type { RenderInputs } from "./inputs.js";
 import { encodeSorted } from "./key-order.js";
 import {
@@ -158,13 +158,23 @@ export function unmatchedDeclarations(
   step: Step,
   request: RunFunctionRequest,
 ): Requirement[] {
-  const resources = [...step.requiredResources.keys()]
-    .filter((name) => request.requiredResources[name]?.items.length === 0)
-    .map((name) => ({ name }));
+  const resources = unmatchedSelectors(step, request).map(([name]) => ({
+    name,
+  }));
   const schemas = [...step.requiredSchemas]
     .filter(([name]) => request.requiredSchemas[name]?.openapiV3 === undefined)
     .map(([name, schemaOf]) => ({ name, schemaOf }));
   return [...resources, ...schemas];
+}
+
+/** The step's own selectors that nothing in the files matches, with their names. */
+export function unmatchedSelectors(
+  step: Step,
+  request: RunFunctionRequest,
+): [string, Selector][] {
+  return [...step.requiredResources].filter(
+    ([name]) => request.requiredResources[name]?.items.length === 0,
+  );
 }
 
 function initialState({ context }: RenderInputs): PipelineState {

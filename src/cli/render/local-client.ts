@@ -20,6 +20,7 @@ import {
   moduleOf,
 } from "../pipeline/function-modules.js";
 import type { Route } from "../pipeline/functions.js";
+import { unmatchedSelectors } from "../pipeline/pipeline.js";
 import { refusedRequirements } from "../pipeline/refused-requirements.js";
 
 /** Runs function-wasm steps and the modules of `--function-module` in this process. */
@@ -61,15 +62,13 @@ export async function openLocalClient(
     return {
       convert: (step) =>
         convertStep(step, moduleOf(routes.get(step.functionName), modules)),
-      async checkUnmatched(step, { observed, requiredResources }) {
-        const requirements = [...step.requiredResources].filter(
-          ([name]) => requiredResources[name]?.items.length === 0,
-        );
+      async checkUnmatched(step, request) {
+        const requirements = unmatchedSelectors(step, request);
         const from = objectOrEmpty(step.input?.["module"])["from"];
         const isRemote = routes.get(step.functionName)?.kind === "remote";
         if (requirements.length === 0 || !from || isRemote) return;
         const input = runtime.admission.readInput(step.input ?? {});
-        const xr = compositeFromJson(observed?.composite?.resource);
+        const xr = compositeFromJson(request.observed?.composite?.resource);
         const refusals = await refusedRequirements(
           { input, requirements, xr },
           runtime,

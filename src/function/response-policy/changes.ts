@@ -84,10 +84,12 @@ export function newSecretNamespace(
 ): string {
   if (name === null || change === "remove") return "";
   const now = after.resources.get(name);
-  const namespace = now ? secretNamespaceOf(now) : "";
+  if (now === undefined) return "";
+  const namespace = secretNamespaceOf(now);
+  if (namespace === "" || change === "add") return namespace;
   const old = before.resources.get(name);
-  if (namespace === "" || change === "add" || !old || !now) return namespace;
   const isUnchanged =
+    old !== undefined &&
     secretNamespaceOf(old) === namespace &&
     secretNameOf(old) === secretNameOf(now);
   return isUnchanged ? "" : namespace;

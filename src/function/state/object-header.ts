@@ -96,18 +96,19 @@ export class HeaderReader {
 export function createStringReader(
   ...path: string[]
 ): (resource: Part) => string {
-  const levels = path.map((key, at): [Field] => [
-    new Field(key, at < path.length - 1 ? tag.struct : tag.string),
-  ]);
+  const fields = path.map(
+    (key, at) => new Field(key, at < path.length - 1 ? tag.struct : tag.string),
+  );
   return (resource) => {
     const { bytes, pieces } = bodyOf(resource);
     let range = pieces.length === 1 ? pieces[0] : undefined;
-    for (const level of levels)
-      range =
-        range && scan(bytes, range.start, range.end, level)
-          ? level[0]
-          : undefined;
-    return range ? decodeKey(bytes, range) : stringAt(resource, ...path);
+    if (range === undefined) return stringAt(resource, ...path);
+    for (const field of fields) {
+      const isStandard = scan(bytes, range.start, range.end, [field]);
+      if (!isStandard) return stringAt(resource, ...path);
+      range = field;
+    }
+    return decodeKey(bytes, range);
   };
 }
 

@@ -88,6 +88,20 @@ it("a list in the old field needs a Crossplane that honours its namespace", asyn
   ).toMatch(/use requirements\.resources$/u);
 });
 
+it("a name with a slash in the old field needs a Crossplane that honours its namespace", async () => {
+  const { resources } = selecting("Secret", {
+    name: "platform/a",
+    namespace: "team-a",
+  }).requirements;
+  const response = { requirements: { extraResources: resources } };
+  const rules = read(SECRETS);
+
+  expect(await refusal(namespacedXr, response, { rules })).toBe("");
+  expect(
+    await refusal(namespacedXr, response, { rules, capabilities: [] }),
+  ).toContain(OUTSIDE);
+});
+
 describe("a claim's module with a permit for ConfigMaps", () => {
   const rules = compose("core/ConfigMap");
   const changes = (namespace: string) => {
