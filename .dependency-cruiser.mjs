@@ -110,6 +110,18 @@ const rules = [
     to: { path: `^${COMPARE}/${stage}/` },
   })),
   {
+    name: "policy-layers-import-no-folder-below-them",
+    comment: "Move a shared type to src/admission/policy/response-layer.ts.",
+    from: { path: "^src/admission/policy/[^/]+$" },
+    to: { path: "^src/admission/policy/[^/]+/" },
+  },
+  {
+    name: "confinement-imports-neither-of-its-users",
+    comment: "Pass what the rule needs as an argument.",
+    from: { path: "^src/admission/policy/confinement/" },
+    to: { path: "^src/admission/policy/(response|predictions)/" },
+  },
+  {
     name: "crossplane-rules-import-no-command",
     comment: "Pass what the rule needs in a Reconcile (reconcile.ts).",
     from: { path: "^src/cli/crossplane/" },

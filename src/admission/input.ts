@@ -81,6 +81,15 @@ export function isTenantStep({
   return module.kind === "from" || replacesFrom !== undefined;
 }
 
+/** A tenant can only choose among Path modules, but can write an OCI or HTTP module. */
+export function isPulledForXr({
+  module,
+  replacesFrom,
+}: AdmittedInput): boolean {
+  const type = module.kind === "from" ? module.type : replacesFrom;
+  return type !== undefined && type !== "Path";
+}
+
 export const INPUT_FIELDS: readonly string[] = [
   "apiVersion",
   "kind",

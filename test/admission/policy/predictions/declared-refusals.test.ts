@@ -1,23 +1,23 @@
 import { afterAll, describe, expect, it } from "vitest";
 
-import { compositeFromJson } from "../../../src/admission/index.js";
-import { createTestPolicyEngine } from "../../support/policy-engine.js";
+import { compositeFromJson } from "../../../../src/admission/index.js";
+import { createTestPolicyEngine } from "../../../support/policy-engine.js";
 import {
   greeterInput,
   recordingLogger,
   testAdmission,
-} from "../../function/fixtures.js";
+} from "../../../function/fixtures.js";
 import {
   claimedXr,
   clusterXr,
   namespacedXr,
-} from "../../function/response-policy/pipeline.js";
-import { manifestOf } from "./fixtures.js";
+} from "../../../function/response-policy/pipeline.js";
+import { manifestOf } from "../fixtures.js";
 
 const engine = createTestPolicyEngine();
 afterAll(() => engine.close());
 
-describe("admission/policy/declared-refusals", () => {
+describe("admission/policy/predictions/declared-refusals", () => {
   it("denies by default under the restricted profile, and assumes the policy's apiVersion and the name prefix", async () => {
     const admission = testAdmission({ engine });
     const { logger } = recordingLogger();

@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 
-import { inputOf, validate } from "../../cli/validate/fixtures.js";
+import { inputOf, validate } from "../../../cli/validate/fixtures.js";
 
 describe("unsafe-kind", () => {
   const permit = (scope: string) =>

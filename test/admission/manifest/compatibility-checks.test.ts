@@ -6,8 +6,8 @@ import type { JsonValue } from "../../../src/util/formats/json.js";
 import {
   checkAbi,
   checkRuntimeAndConfig,
-} from "../../../src/admission/policy/compatibility-checks.js";
-import { manifestOf } from "./fixtures.js";
+} from "../../../src/admission/manifest/compatibility-checks.js";
+import { manifestOf } from "../policy/fixtures.js";
 
 const MODULE = "Path greeter.wasm";
 
@@ -26,7 +26,7 @@ const unread = () => {
   throw new Error("config was read unnecessarily");
 };
 
-describe("admission/policy/compatibility-checks runtime and config", () => {
+describe("admission/manifest/compatibility-checks runtime and config", () => {
   it("accepts a manifest without minRuntime or schema", () => {
     expect(
       refusal(() => {
@@ -93,7 +93,7 @@ describe("admission/policy/compatibility-checks runtime and config", () => {
   });
 });
 
-describe("admission/policy/compatibility-checks checkAbi", () => {
+describe("admission/manifest/compatibility-checks checkAbi", () => {
   it("accepts only the declared ABI version", () => {
     const check = (abi: 1 | 2) =>
       refusal(() => {
