@@ -39,7 +39,7 @@ export {
   REDACTED_IN_LOG,
   secretRedactor,
 } from "./secrets/request-secrets.js";
-export { isSecretField, isSecretKind } from "./secrets/secret-fields.js";
+export { isSecretField } from "./secrets/secret-fields.js";
 export {
   logXrOf,
   readConfig,

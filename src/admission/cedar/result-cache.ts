@@ -26,7 +26,7 @@ export interface ResultCache<T> {
    * Returns the cached value for `key`, or computes it. Concurrent callers share one computation,
    * which is cancelled if all callers stop waiting before it starts. Failures are not cached.
    * @param waiter the function request that waits for the value; null = no deadline
-   * @throws AdmissionError policy-unavailable when the waiter's request ends first
+   * @throws AdmissionError policy-unavailable when the waiter's request has ended, or ends first
    */
   getOrCompute(
     key: string,
@@ -81,11 +81,12 @@ export function createResultCache<T extends object>(
 
   return {
     getOrCompute(key, begin, waiter) {
-      const value = values.get(key);
-      if (value !== undefined) return Promise.resolve(value);
+      // Also for a cached value, because one request's check can need a million of them.
       const endedError =
         waiter === null ? null : requestEndedError(waiter, monotonicMs);
       if (endedError !== null) return Promise.reject(endedError);
+      const value = values.get(key);
+      if (value !== undefined) return Promise.resolve(value);
       const shared = inFlight.get(key) ?? start(key, begin);
       shared.waiters += 1;
       if (waiter === null) return shared.value;

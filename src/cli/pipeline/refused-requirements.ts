@@ -1,4 +1,4 @@
-/** Checks a step's own `requirements` against the default for tenants, without the objects. */
+/** Checks a step's own `requirements` against the default for tenants and the restricted profile, without the objects. */
 import {
   type Admission,
   type AdmittedInput,
@@ -7,7 +7,6 @@ import {
   resourceKindOf,
 } from "../../admission/index.js";
 import type { Logger } from "../../common/ports.js";
-import { isSecretKind } from "../../function/index.js";
 import { scopeOfKind } from "../crossplane/kinds.js";
 import type { Selector } from "./composition.js";
 
@@ -24,20 +23,20 @@ export function refusedRequirements(
   { input, requirements, xr }: RequiringStep,
   { admission, logger }: { admission: Admission; logger: Logger },
 ): Promise<readonly RequirementRefusal[]> {
-  const visible = [...requirements].filter(
-    ([, { kind }]) => !(input.profile && isSecretKind(kind)),
-  );
   return admission.requirementRefusals(
     input,
     xr,
-    visible.map(([key, { apiVersion, kind, match, namespace }]) => ({
-      key,
-      kind: resourceKindOf(apiVersion, kind),
-      name: match.kind === "name" ? match.name : null,
-      labels: match.kind === "labels" ? [...match.labels] : null,
-      namespace: namespace || null,
-      scope: scopeOfKind(apiVersion, kind, null),
-    })),
+    Array.from(
+      requirements,
+      ([key, { apiVersion, kind, match, namespace }]) => ({
+        key,
+        kind: resourceKindOf(apiVersion, kind),
+        name: match.kind === "name" ? match.name : null,
+        labels: match.kind === "labels" ? [...match.labels] : null,
+        namespace: namespace || null,
+        scope: scopeOfKind(apiVersion, kind, null),
+      }),
+    ),
     logger,
   );
 }

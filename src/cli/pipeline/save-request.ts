@@ -8,7 +8,8 @@ import {
 } from "@bufbuild/protobuf";
 
 import { errorText, escaped, printable, quoted } from "../../common/errors.js";
-import { isSecretKind, redactSecrets } from "../../function/index.js";
+import { redactSecrets } from "../../function/index.js";
+import { isSecretKind } from "../../util/formats/secret-kind.js";
 import { REDACTED_MARKER } from "../../function/recording/index.js";
 import {
   type RunFunctionRequest,

@@ -66,7 +66,9 @@ export async function openLocalClient(
         const requirements = unmatchedSelectors(step, request);
         const from = objectOrEmpty(step.input?.["module"])["from"];
         const isRemote = routes.get(step.functionName)?.kind === "remote";
-        if (requirements.length === 0 || !from || isRemote) return;
+        const isChecked =
+          Boolean(from) || step.input?.["profile"] === "restricted";
+        if (requirements.length === 0 || !isChecked || isRemote) return;
         const input = runtime.admission.readInput(step.input ?? {});
         const xr = compositeFromJson(request.observed?.composite?.resource);
         const refusals = await refusedRequirements(

@@ -220,7 +220,7 @@ async function checkRequirements(
   { warnings }: Findings,
   parts: CheckParts,
 ): Promise<void> {
-  if (step === null || !isTenantStep(input)) return;
+  if (step === null || !(isTenantStep(input) || input.profile)) return;
   const requirements = readRequiredResources({
     value: step.written,
     where: step.where,
@@ -236,7 +236,7 @@ async function checkRequirements(
     else
       warnings.push({
         code: "requirement-refused",
-        message: `${xr === null ? "for a tenant's XR, " : ""}the server can refuse every call, because ${message}`,
+        message: `${xr === null && isTenantStep(input) ? "for a tenant's XR, " : ""}the server can refuse every call, because ${message}`,
         field: ["requirements"],
       });
   if (errors.length > 0) throw new AggregateError(errors);

@@ -20,14 +20,24 @@ export class QuickCompare {
   #table = new Int32Array(1024);
   #used = 0;
 
+  /** @param ignoredKey a top-level key, in ASCII, whose entries are not compared */
   struct(
     a: Uint8Array,
     one: WireRange,
     b: Uint8Array,
     other: WireRange,
+    ignoredKey?: string,
   ): QuickResult {
     this.#used = 0;
-    return this.#structs(a, one.start, one.end, b, other.start, other.end);
+    return this.#structs(
+      a,
+      one.start,
+      one.end,
+      b,
+      other.start,
+      other.end,
+      ignoredKey,
+    );
   }
 
   #structs(
@@ -37,11 +47,13 @@ export class QuickCompare {
     b: Uint8Array,
     bStart: number,
     bEnd: number,
+    ignoredKey?: string,
   ): QuickResult {
     const base = this.#used;
-    const count = this.#collect(a, aStart, aEnd);
+    const count = this.#collect(a, aStart, aEnd, ignoredKey);
     const others = this.#used;
-    const otherCount = count === -1 ? -1 : this.#collect(b, bStart, bEnd);
+    const otherCount =
+      count === -1 ? -1 : this.#collect(b, bStart, bEnd, ignoredKey);
     const end = this.#used;
     if (otherCount === -1 || this.#repeatsKey(a, base, others))
       return "unclear";
@@ -100,11 +112,17 @@ export class QuickCompare {
    * Appends a Struct's entries to the table and returns their count; -1 for a non-standard encoding
    * or too many entries.
    */
-  #collect(bytes: Uint8Array, start: number, end: number): number {
+  #collect(
+    bytes: Uint8Array,
+    start: number,
+    end: number,
+    ignoredKey: string | undefined,
+  ): number {
     const cursor = { bytes, at: start };
-    let count = 0;
+    const base = this.#used;
+    let scanned = 0;
     while (cursor.at < end) {
-      if (++count > maxEntries || bytes[cursor.at++] !== tag.entry) return -1;
+      if (++scanned > maxEntries || bytes[cursor.at++] !== tag.entry) return -1;
       const length = readLength(cursor, end);
       const entryEnd = cursor.at + length;
       if (length === -1 || bytes[cursor.at++] !== tag.key) return -1;
@@ -115,10 +133,15 @@ export class QuickCompare {
       if (bytes[cursor.at++] !== tag.value) return -1;
       const valueLength = readLength(cursor, entryEnd);
       if (valueLength === -1 || cursor.at + valueLength !== entryEnd) return -1;
-      this.#add(bytes, keyStart, keyStart + keyLength, cursor.at, entryEnd);
+      const keyEnd = keyStart + keyLength;
+      if (
+        ignoredKey === undefined ||
+        !equalsAscii(bytes, keyStart, keyEnd, ignoredKey)
+      )
+        this.#add(bytes, keyStart, keyEnd, cursor.at, entryEnd);
       cursor.at = entryEnd;
     }
-    return count;
+    return (this.#used - base) / entryWidth;
   }
 
   #add(
@@ -229,6 +252,21 @@ function hasStandardEncoding(value: Cursor, end: number): boolean {
     default:
       return false;
   }
+}
+
+/** Whether a range holds exactly this text. False if the text is not ASCII. */
+export function equalsAscii(
+  bytes: Uint8Array,
+  start: number,
+  end: number,
+  text: string,
+): boolean {
+  if (text.length !== end - start) return false;
+  for (let at = text.length - 1; at >= 0; at--) {
+    const code = text.charCodeAt(at);
+    if (code >= 0x80 || code !== bytes[start + at]) return false;
+  }
+  return true;
 }
 
 /** Reads a length prefix; -1 if it is invalid or extends past `end`. */

@@ -21,19 +21,33 @@ const maxDepth = 100;
  */
 const minValueBytes = 4;
 
+/** Lets a small Struct's encoding repeat its keys, and still be compared by value. */
+const spareBytes = 4_096;
+
+const EMPTY: WireRange = { start: 0, end: 0 };
+
 /**
  * Whether two `google.protobuf.Struct`s decode to the same value, regardless of entry order, field
  * order, duplicate keys or split messages. Returns false if either cannot be decoded.
+ * @param b a module's version of `a`
+ * @param ignoredKey a top-level key, in ASCII, that is not compared
  */
-export function sameStruct(a: Part, b: Part, quick: QuickCompare): boolean {
-  const [one, ...more] = a.pieces;
-  const [other, ...others] = b.pieces;
-  if (one && other && more.length === 0 && others.length === 0) {
-    const verdict = quick.struct(a.bytes, one, b.bytes, other);
+export function sameStruct(
+  a: Part,
+  b: Part,
+  quick: QuickCompare,
+  ignoredKey?: string,
+): boolean {
+  if (a.pieces.length <= 1 && b.pieces.length <= 1) {
+    const [one, other] = [a.pieces[0] ?? EMPTY, b.pieces[0] ?? EMPTY];
+    const verdict = quick.struct(a.bytes, one, b.bytes, other, ignoredKey);
     if (verdict !== "unclear") return verdict === "same";
   }
-  const [left, right] = [tryDecode(a), tryDecode(b)];
-  return left !== null && isDeepStrictEqual(left, right);
+  const left = tryDecode(a, sizeOf(a), ignoredKey);
+  if (left === null) return false;
+  // An equal version has no more values, so the module cannot choose how long decoding takes.
+  const maxBytes = Math.min(sizeOf(b), sizeOf(a) + spareBytes);
+  return isDeepStrictEqual(left, tryDecode(b, maxBytes, ignoredKey));
 }
 
 /** Returns a message's byte ranges as buffers. Concatenating them yields the merged message. */
@@ -60,9 +74,19 @@ export function decodePart(struct: Part, subject: string): JsonObject {
   });
 }
 
-function tryDecode(struct: Part): JsonObject | null {
+/** Returns null for a Struct that is malformed, or has more values than fit into `maxBytes`. */
+function tryDecode(
+  { bytes, pieces }: Part,
+  maxBytes: number,
+  ignoredKey: string | undefined,
+): JsonObject | null {
   try {
-    return decodePart(struct, "a desired resource");
+    return decodeStruct(bytes, pieces, {
+      subject: "a desired resource",
+      maxDepth,
+      maxValues: Math.floor(maxBytes / minValueBytes),
+      select: (key) => (key === ignoredKey ? "none" : "all"),
+    });
   } catch (thrown) {
     if (thrown instanceof FunctionError) return null;
     throw thrown;

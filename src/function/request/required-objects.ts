@@ -62,7 +62,7 @@ export function* itemsOf({ bytes, pieces }: Part): Generator<Part> {
 }
 
 /** See {@link RequiredObject.labels}. */
-export function labelsOf(resource: Part): ReturnType<RequiredObject["labels"]> {
+function labelsOf(resource: Part): ReturnType<RequiredObject["labels"]> {
   const { bytes, pieces } = bodyOf(resource);
   const found = findValue(bytes, pieces, ["metadata", "labels"]);
   if (found.kind === "missing") return [];

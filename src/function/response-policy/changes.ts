@@ -4,14 +4,9 @@ import type { DesiredChange, ObjectIdentity } from "../../admission/index.js";
 import { QuickCompare } from "../protobuf/quick-compare.js";
 import type { Part } from "../protobuf/same-struct.js";
 import type { IdentityResolver } from "../state/identity.js";
-import { createStringReader } from "../state/object-header.js";
 import { sameResource } from "../state/resource.js";
 import type { State } from "../state/state.js";
 import { aliasedChanges, type NamedObject } from "./aliases.js";
-
-const SECRET_REFERENCE = ["spec", "writeConnectionSecretToRef"];
-const secretNameOf = createStringReader(...SECRET_REFERENCE, "name");
-const secretNamespaceOf = createStringReader(...SECRET_REFERENCE, "namespace");
 
 /**
  * Compares two desired states by value, not by encoding. Returns the composite resource's change
@@ -70,29 +65,6 @@ export function changesBetween(
     ...changes,
   ];
   return [...changes, ...aliasedChanges(changes, objects)];
-}
-
-/**
- * The namespace in a resource's `writeConnectionSecretToRef`; "" if it has none, or an earlier step chose
- * that Secret.
- * @throws FunctionError wire-malformed
- */
-export function newSecretNamespace(
-  { change, name }: DesiredChange,
-  before: State,
-  after: State,
-): string {
-  if (name === null || change === "remove") return "";
-  const now = after.resources.get(name);
-  if (now === undefined) return "";
-  const namespace = secretNamespaceOf(now);
-  if (namespace === "" || change === "add") return namespace;
-  const old = before.resources.get(name);
-  const isUnchanged =
-    old !== undefined &&
-    secretNamespaceOf(old) === namespace &&
-    secretNameOf(old) === secretNameOf(now);
-  return isUnchanged ? "" : namespace;
 }
 
 /**

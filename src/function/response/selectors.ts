@@ -1,6 +1,7 @@
 import {
   type RequiredResource,
   resourceKindOf,
+  splitCacheKey,
   type Selectors,
 } from "../../admission/index.js";
 import { FunctionError } from "../error.js";
@@ -167,15 +168,8 @@ function readSelector(
     const matchLabels = readLabels(bytes, labels ?? [], budget);
     return { apiVersion, kind, name: null, labels: matchLabels, namespace };
   }
-  // Crossplane's cache has the key `<namespace>/<name>`, so such a name reaches that namespace.
-  const slash = namespace === null ? matchName.indexOf("/") : -1;
-  return {
-    apiVersion,
-    kind,
-    name: slash > 0 ? matchName.slice(slash + 1) : matchName,
-    labels: null,
-    namespace: slash > 0 ? matchName.slice(0, slash) : namespace,
-  };
+  const reached = splitCacheKey({ name: matchName, namespace });
+  return { apiVersion, kind, labels: null, ...reached };
 }
 
 function readLabels(

@@ -1,8 +1,11 @@
+import assert from "node:assert";
+
 import {
   type ResponsePolicy,
   formatUntrustedPath,
   type PathSegment,
 } from "../../admission/index.js";
+import { isSecretKind } from "../../util/formats/secret-kind.js";
 import { encodeStruct } from "../protobuf/encode-struct.js";
 import { mapEntryChunks, readMapEntry } from "../protobuf/map-entry.js";
 import {
@@ -13,12 +16,10 @@ import {
   WireReader,
   wireType,
 } from "../protobuf/wire.js";
-import { isSecretKind } from "../secrets/secret-fields.js";
 import { requestField, type ScannedRequest } from "../request/request.js";
 import {
   itemsNumber,
   itemsOf,
-  labelsOf,
   REQUIRED_FIELDS,
 } from "../request/required-objects.js";
 import {
@@ -27,31 +28,30 @@ import {
   stateField,
   stateOf,
 } from "../state/state.js";
-import { HeaderReader, stringAt } from "../state/object-header.js";
+import { stringAt } from "../state/object-header.js";
 import { encodeResource, readResource } from "../state/resource.js";
 import { chunksOf, type Part } from "../protobuf/same-struct.js";
 import { IdentityResolver } from "../state/identity.js";
 import { withoutUids } from "./hide-uids.js";
 import { hideInStruct, mayHaveSecrets } from "./secrets.js";
 
-type RequestPolicy = Pick<ResponsePolicy, "mayRequire" | "mayHaveAdded">;
+type RequestPolicy = Pick<ResponsePolicy, "mayHaveAdded">;
 
 /** Called with the path of each request field in which data is hidden. */
 type OnHidden = (path: string) => void;
 
 /**
  * The request as a restricted module sees it: without connection details, Secrets, the UIDs of observed
- * resources, required resources that the policies would not let it require, and fields that this
- * version does not know. The bodies of the objects that the step added are not filtered, because the
- * module wrote them.
- * @param request carries only the granted credentials
- * @throws FunctionError wire-malformed, input-unreadable; AdmissionError policy-unavailable
+ * resources, and fields that this version does not know. The bodies of the objects that the step added
+ * are not filtered, because the module wrote them.
+ * @param request carries only the granted credentials, and required resources that the policy admitted
+ * @throws FunctionError wire-malformed, input-unreadable
  */
-export async function restrictRequest(
+export function restrictRequest(
   request: ScannedRequest,
   policy: RequestPolicy | null,
   onHidden?: OnHidden,
-): Promise<Uint8Array> {
+): Uint8Array {
   const { bytes } = request;
   const filter = new RequestFilter(onHidden);
   const fields: Chunks[] = [];
@@ -84,13 +84,7 @@ export async function restrictRequest(
     const required = REQUIRED_FIELDS.get(fieldNumber);
     if (required !== undefined) {
       const { key, values } = readMapEntry(bytes, reader.value(), decodeText);
-      const items = await filter.required(
-        { bytes, pieces: values },
-        [required, key],
-        policy,
-      );
-      // Keep the key even if all items are hidden, so that the module sees its requirement as
-      // resolved.
+      const items = filter.required({ bytes, pieces: values }, [required, key]);
       fields.push(mapEntryChunks(fieldNumber, key, items));
     } else if (
       fieldNumber === requestField.credentials ||
@@ -118,7 +112,6 @@ function ownershipTest(
 
 /** Each method returns the visible bytes of one message. */
 class RequestFilter {
-  readonly #headers = new HeaderReader();
   readonly #onHidden: OnHidden | undefined;
 
   constructor(onHidden: OnHidden | undefined) {
@@ -159,21 +152,13 @@ class RequestFilter {
     return [encodeStruct(visible)];
   }
 
-  async required(
-    resources: Part,
-    path: readonly PathSegment[],
-    policy: RequestPolicy | null,
-  ): Promise<Chunks> {
+  required(resources: Part, path: readonly PathSegment[]): Chunks {
     const fields: Uint8Array[] = [];
     for (const resource of itemsOf(resources)) {
-      const { kind, name, namespace } = this.#headers.read(resource);
-      const labels = () => labelsOf(resource);
-      const isPermitted =
-        kind !== null &&
-        (await policy?.mayRequire({ kind, name, namespace, labels }));
-      const visible = isPermitted ? this.#resource(resource, path) : null;
-      if (visible) fields.push(...fieldChunks(itemsNumber, visible));
-      else this.#hide(path);
+      const visible = this.#resource(resource, path);
+      // INVARIANT: a call with a required Secret was refused. A module that missed one could omit resources.
+      assert(visible, "a required resource is a Secret");
+      fields.push(...fieldChunks(itemsNumber, visible));
     }
     return fields;
   }

@@ -1,6 +1,7 @@
 /** Which fields of a RunFunctionRequest in protojson hold secrets. */
 import type { JsonObject, JsonValue } from "@bufbuild/protobuf";
 
+import { isSecretKind } from "../../util/formats/secret-kind.js";
 import type { WireRange } from "../protobuf/wire.js";
 import { LAST_APPLIED } from "./markers.js";
 import {
@@ -95,15 +96,6 @@ const maxAnnotationChars = 256 * 1024;
 const maxDepth = 256;
 /** A Docker config in Helm values in a Terraform state has three levels. */
 const maxTextDepth = 8;
-
-/**
- * Whether `kind` names a Secret or a list of Secrets. Kubernetes clients accept a kind in lower case
- * and with a `List` suffix, and may return objects under the spelling that was requested, so the kind
- * does not distinguish a list from an item. The apiVersion is ignored: it has several spellings, too.
- */
-export function isSecretKind(kind: unknown): boolean {
-  return typeof kind === "string" && /^secret(?:list)*$/iu.test(kind);
-}
 
 /** Whether an object is a Secret or a list of Secrets, and not just a reference to one. */
 export function isSecretObject(

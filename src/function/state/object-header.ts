@@ -4,7 +4,11 @@ import { tag } from "../protobuf/struct.js";
 import { findValue } from "../protobuf/struct-path.js";
 import { contentOf } from "../protobuf/value-content.js";
 import { decodeKey } from "../protobuf/wire.js";
-import { bytesEqual, readLength } from "../protobuf/quick-compare.js";
+import {
+  bytesEqual,
+  equalsAscii,
+  readLength,
+} from "../protobuf/quick-compare.js";
 import { bodyOf } from "./resource.js";
 import type { Part } from "../protobuf/same-struct.js";
 
@@ -92,24 +96,21 @@ export class HeaderReader {
   }
 }
 
-/** Returns {@link stringAt} for one path, with the fast pass of {@link HeaderReader}. */
-export function createStringReader(
-  ...path: string[]
-): (resource: Part) => string {
-  const fields = path.map(
-    (key, at) => new Field(key, at < path.length - 1 ? tag.struct : tag.string),
-  );
-  return (resource) => {
-    const { bytes, pieces } = bodyOf(resource);
-    let range = pieces.length === 1 ? pieces[0] : undefined;
-    if (range === undefined) return stringAt(resource, ...path);
-    for (const field of fields) {
-      const isStandard = scan(bytes, range.start, range.end, [field]);
-      if (!isStandard) return stringAt(resource, ...path);
-      range = field;
-    }
-    return decodeKey(bytes, range);
-  };
+/**
+ * Locates the Struct in the `metadata` of a resource's body, which is empty if there is none. Returns
+ * null if the value is not an object.
+ * @throws FunctionError wire-malformed
+ */
+export function metadataOf({ bytes, pieces }: Part): Part | null {
+  const body = pieces.length === 1 ? pieces[0] : undefined;
+  if (body && scan(bytes, body.start, body.end, [metadataField])) {
+    const { start, end } = metadataField;
+    return { bytes, pieces: [{ start, end }] };
+  }
+  const found = findValue(bytes, pieces, ["metadata"]);
+  if (found.kind === "missing") return { bytes, pieces: [] };
+  const content = contentOf(bytes, found.pieces);
+  return content.kind === "struct" ? { bytes, pieces: content.pieces } : null;
 }
 
 /** A Struct key, and the range where {@link scan} last found its value. */
@@ -132,16 +133,13 @@ class Field {
   text(bytes: Uint8Array): string {
     const { start, end } = this;
     if (start === end) return "";
-    const last = this.#lastText;
-    let isRepeated = last.length === end - start;
-    for (let at = last.length - 1; isRepeated && at >= 0; at--) {
-      const code = last.charCodeAt(at);
-      isRepeated = code < 0x80 && code === bytes[start + at];
-    }
-    if (!isRepeated) this.#lastText = decodeKey(bytes, this);
+    if (!equalsAscii(bytes, start, end, this.#lastText))
+      this.#lastText = decodeKey(bytes, this);
     return this.#lastText;
   }
 }
+
+const metadataField = new Field("metadata", tag.struct);
 
 /**
  * Locates `fields` in a Struct. Returns false if an entry or a wanted value has a non-standard

@@ -39,19 +39,35 @@ interface ScannedResource {
  * @throws FunctionError wire-malformed
  */
 export function sameResource(a: Part, b: Part, quick: QuickCompare): boolean {
-  const [one] = a.pieces;
-  const [other] = b.pieces;
-  if (one && other && a.pieces.length === 1 && b.pieces.length === 1)
-    if (sameRange(a.bytes, one, b.bytes, other)) return true;
+  if (sameEncoding(a, b)) return true;
   const [left, right] = [readResource(a), readResource(b)];
   return (
     left.ready === right.ready &&
     sameStruct(left.body, right.body, quick) &&
-    sameDetails(a.bytes, left, b.bytes, right) &&
+    sameOtherFields(left, right)
+  );
+}
+
+/** Whether two messages are one range each, with the same bytes. */
+export function sameEncoding(a: Part, b: Part): boolean {
+  const [one] = a.pieces;
+  if (!one || a.pieces.length > 1 || b.pieces.length > 1) return false;
+  return sameRange(a.bytes, one, b.bytes, b.pieces[0]);
+}
+
+/**
+ * Whether two resources have the same connection details and unknown fields.
+ * @throws FunctionError wire-malformed
+ */
+export function sameOtherFields(
+  left: ScannedResource,
+  right: ScannedResource,
+): boolean {
+  const [a, b] = [left.body.bytes, right.body.bytes];
+  return (
+    sameDetails(a, left, b, right) &&
     left.unknown.length === right.unknown.length &&
-    left.unknown.every((field, at) =>
-      sameRange(a.bytes, field, b.bytes, right.unknown[at]),
-    )
+    left.unknown.every((field, at) => sameRange(a, field, b, right.unknown[at]))
   );
 }
 

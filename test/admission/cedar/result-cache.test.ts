@@ -161,7 +161,7 @@ describe("admission/cedar/result-cache", () => {
       },
       { name: "it is already cancelled", isCancelled: true, want: CANCELLED },
     ])(
-      "serves only cached values and starts nothing if $name",
+      "serves no cached value and starts nothing if $name",
       async ({ isCancelled, want }) => {
         const { memory: cache, recall: get, now } = open();
         const { begin } = slowWork();
@@ -174,11 +174,9 @@ describe("admission/cedar/result-cache", () => {
         await expect(cache.getOrCompute("a", begin, scope)).rejects.toThrow(
           want,
         );
-        await expect(
-          cache.getOrCompute("known", begin, scope),
-        ).resolves.toEqual({
-          text: "known 1",
-        });
+        await expect(cache.getOrCompute("known", begin, scope)).rejects.toThrow(
+          want,
+        );
         expect(begin).not.toHaveBeenCalled();
       },
     );

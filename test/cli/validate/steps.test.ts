@@ -74,10 +74,40 @@ describe("validate: a tenant step's requirement", () => {
       rules: read(CONFIG_MAPS),
     },
     {
-      name: "that the profile shows",
+      name: "for a list in another namespace",
+      selector: { namespace: FOREIGN.namespace, matchLabels: { a: "b" } },
+      rules: read(CONFIG_MAPS),
+    },
+    {
+      name: "whose name has another namespace before a slash",
+      selector: { name: `${FOREIGN.namespace}/a` },
+      rules: read(CONFIG_MAPS),
+    },
+    {
+      name: "under the profile, with a permit for any kind",
       selector: OWN,
       rules: read(""),
       input: PROFILE,
+    },
+    {
+      name: "under the profile, without a permit",
+      selector: OWN,
+      input: PROFILE,
+    },
+    {
+      name: "for Secrets, which the profile withholds",
+      selector: { kind: "Secret", namespace: OWN.namespace, matchLabels: {} },
+      rules: `@unconfined ${read("")}`,
+      input: PROFILE,
+    },
+    {
+      name: "of a pinned step with the profile, and no policy",
+      selector: OWN,
+      input: {
+        ...PROFILE,
+        module: { type: "OCI", oci: { ref } },
+        compositionPolicy: undefined,
+      },
     },
   ])(
     "$name is refused for an XR, and gets a warning without one",
@@ -129,22 +159,16 @@ describe("validate: a tenant step's requirement", () => {
       selector: { kind: "Namespace", matchLabels: { a: "b" } },
       rules: read('== Kind::"core/Namespace"'),
     },
-    { name: "that the profile hides", selector: FOREIGN, input: PROFILE },
     {
-      name: "for a Secret, which the profile hides",
-      selector: { ...FOREIGN, kind: "Secret" },
-      rules: read(""),
+      name: "that the profile permits",
+      selector: OWN,
+      rules: read(CONFIG_MAPS),
       input: PROFILE,
     },
     {
       name: "of a pinned step",
       selector: FOREIGN,
       input: { module: { type: "OCI", oci: { ref } } },
-    },
-    {
-      name: "for a cluster-scoped XR",
-      selector: FOREIGN,
-      of: xr("/logs", { hook: { ref } }),
     },
   ])("$name is admitted", async ({ selector, ...given }) => {
     expect(
@@ -153,6 +177,16 @@ describe("validate: a tenant step's requirement", () => {
       code: null,
       warnings: [],
     });
+  });
+
+  it("is refused for a cluster-scoped XR, with the way to trust it", async () => {
+    const { message } = await validate({
+      step: requiring(FOREIGN),
+      of: xr("/logs", { hook: { ref } }),
+      exit: 1,
+    });
+
+    expect(message).toContain('"Cluster-scoped XRs without a claim"');
   });
 
   it("is admitted with the rule that its refusal prints", async () => {

@@ -94,7 +94,7 @@ describe("the module of a namespaced XR", () => {
     );
   });
 
-  it("can change or remove an earlier step's resource, but not copy it", async () => {
+  it("can label or remove an earlier step's resource, but not copy it", async () => {
     const bucket = (metadata) =>
       object("s3.aws.m.upbound.io/v1beta1", "Bucket", metadata);
     const earlier = composing(bucket({}));
@@ -127,19 +127,24 @@ describe("the module of a namespaced XR", () => {
     ["tf.m.upbound.io/v1beta1", "Workspace"],
     ["opentofu.m.upbound.io/v1beta1", "Workspace"],
   ])(
-    "can keep or remove an earlier step's %s %s, but not change it",
+    "is refused for an edit of %s %s with a warning against a permit",
     async (apiVersion, kind) => {
       const unsafe = object(apiVersion, kind);
-      const earlier = composing(unsafe);
       const changed = { resource: { ...unsafe.resource, spec: { a: 1 } } };
 
-      expect(await refusal(namespacedXr, earlier, earlier)).toBe("");
-      expect(await refusal(namespacedXr, {}, earlier)).toBe("");
       expect(
-        await refusal(namespacedXr, composing(changed), earlier),
-      ).toContain(`"a" (modify), which the compositionPolicy ${NO_WRITES}`);
+        await refusal(namespacedXr, composing(changed), composing(unsafe)),
+      ).toContain("this kind reaches other namespaces, so never permit it");
     },
   );
+
+  it("cannot add a ConfigMap under an empty composition resource name", async () => {
+    const desired = { resources: { "": configMap() } };
+
+    expect(await refusal(namespacedXr, { desired })).toContain(
+      "empty composition resource name",
+    );
+  });
 
   it("is not taken for a claim's because of a label", async () => {
     const xr = labelled(namespacedXr, "team-a");
@@ -178,8 +183,16 @@ describe("the default for tenants", () => {
   it.each([
     { name: "a pinned module", xr: claimedXr, input: pinned },
     { name: "a Path module", xr: claimedXr, type: "Path" },
-    { name: "a cluster-scoped XR", xr: clusterXr },
-    { name: "the empty label of Crossplane 1", xr: labelled(clusterXr, "") },
+    {
+      name: "a pinned module of a cluster-scoped XR",
+      xr: clusterXr,
+      input: pinned,
+    },
+    {
+      name: "a Path module of a cluster-scoped XR",
+      xr: clusterXr,
+      type: "Path",
+    },
   ])("does not apply to $name", async ({ xr, input, type }) => {
     expect(await refusal(xr, both, { input, type })).toBe("");
   });

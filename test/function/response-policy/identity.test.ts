@@ -2,10 +2,7 @@ import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 
 import { resourceKindOf } from "../../../src/admission/index.js";
-import {
-  createStringReader,
-  HeaderReader,
-} from "../../../src/function/state/object-header.js";
+import { HeaderReader } from "../../../src/function/state/object-header.js";
 import { generatedName } from "../../../src/function/index.js";
 import { decodeStruct } from "../../../src/function/protobuf/struct.js";
 import {
@@ -366,7 +363,6 @@ describe("function/response-policy object identity", () => {
     const string = (each: unknown) => (typeof each === "string" ? each : "");
 
     const reader = new HeaderReader();
-    const namespaceOf = createStringReader("metadata", "namespace");
 
     await fc.assert(
       fc.property(fc.array(body, { maxLength: 2 }), (pieces) => {
@@ -381,7 +377,6 @@ describe("function/response-policy object identity", () => {
 
         const resource = { bytes, pieces: [{ start: 0, end: bytes.length }] };
 
-        expect(namespaceOf(resource)).toBe(string(json.metadata?.namespace));
         expect(reader.read(resource)).toEqual({
           kind: resourceKindOf(string(json.apiVersion), string(json.kind)),
           apiVersion: string(json.apiVersion),

@@ -9,6 +9,8 @@ import type {
   DesiredChange,
 } from "../../../src/admission/index.js";
 import { enforceResponsePolicy } from "../../../src/function/response-policy/index.js";
+import { sameExceptLabels } from "../../../src/function/response-policy/edits.js";
+import { QuickCompare } from "../../../src/function/protobuf/quick-compare.js";
 import { scanRequest } from "../../../src/function/request/request.js";
 import { decodeStruct } from "../../../src/function/protobuf/struct.js";
 import {
@@ -111,7 +113,7 @@ async function changes(
   let found: readonly DesiredChange[] = [];
   const policy: ResponsePolicy = {
     evaluates: (action) => action === "composeResource",
-    isCheckedKind: null,
+    mayRefuse: null,
     admitRequired: () => Promise.resolve(),
     admitChanges(changed) {
       found = changed;
@@ -216,6 +218,66 @@ describe("function/response-policy with arbitrary desired states", () => {
         },
       ),
     );
+  });
+
+  it("ignores labels and readiness, and nothing else, in any encoding", () => {
+    const keyed = (keys: string[], value) =>
+      fc.dictionary(fc.constantFrom(...keys), value, { noNullPrototype: true });
+    const small = fc.constantFrom<Json>(null, "a", {}, { labels: "a" });
+    const anyEdit = fc.record({
+      body: keyed(["labels", "metadatA", "spec"], small),
+      metadata: fc.oneof(keyed(["labels", "labelS", "metadata"], small), small),
+      hasMetadata: fc.boolean(),
+      details: keyed(["k"], fc.constant("v")),
+      ready: fc.constantFrom(0, 1),
+    });
+    const isObject = (value) => typeof value === "object" && value !== null;
+    const rest = ({ body, details, hasMetadata, metadata }) => {
+      const stated = hasMetadata ? metadata : {};
+      return [
+        body,
+        details,
+        isObject(stated) ? { ...stated, labels: 0 } : stated,
+      ];
+    };
+    const encoded = ({ body, hasMetadata, metadata, ...others }, next) => {
+      const whole = hasMetadata ? { ...body, metadata } : body;
+      const bytes = resource({ ...others, body: whole }, next);
+      return { bytes, pieces: [{ start: 0, end: bytes.length }] };
+    };
+    const counts = { true: 0, false: 0 };
+
+    fc.assert(
+      fc.property(
+        anyEdit,
+        anyEdit,
+        fc.subarray(["body", "metadata", "hasMetadata", "details", "ready"]),
+        random,
+        (before, other, edited, choices) => {
+          // Padding keeps a body above four bytes per value, below which the comparison fails closed.
+          const pad = { pad: "x".repeat(32) };
+          const after = { ...before };
+          for (const part of edited) after[part] = other[part];
+          const [a, b] = [before, after].map((one) => ({
+            ...one,
+            body: { ...one.body, ...pad },
+          }));
+          const next = randomFrom(choices);
+
+          const isSame = sameExceptLabels(
+            encoded(a, next),
+            encoded(b, next),
+            new QuickCompare(),
+          );
+
+          expect(isSame).toBe(isDeepStrictEqual(rest(a), rest(b)));
+          counts[isSame]++;
+        },
+      ),
+      { seed: 160, numRuns: 2_000 },
+    );
+
+    expect(Math.min(counts.true, counts.false)).toBeGreaterThan(200);
   });
 
   it("compares two bodies like a decoder, including non-standard encodings", async () => {

@@ -245,6 +245,7 @@ it("a module receives exactly the objects that its permitted selectors return, a
           permitted.push(selector);
         }
 
+        const [admitted, refused] = [[], []];
         for (const stored of OBJECTS) {
           let isSeen = false;
           const message = await refusal(
@@ -260,18 +261,40 @@ it("a module receives exactly the objects that its permitted selectors return, a
           );
           const isReturned = permitted.some((one) => selects(one, stored));
 
-          if (isReturned) expect(message, JSON.stringify(stored)).toBe("");
-          // Only the restricted profile hides an object.
-          if (isSeen || (message === "" && !step.input.profile))
-            expect([isReturned, isSeen], JSON.stringify(stored)).toEqual([
-              true,
-              true,
-            ]);
+          expect(isSeen, JSON.stringify(stored)).toBe(message === "");
+          // The restricted profile also refuses an object with a label that the rule excludes.
+          if (isSeen || !step.input.profile || !stored.labels.private)
+            expect(isSeen, JSON.stringify(stored)).toBe(isReturned);
+          (isSeen ? admitted : refused).push(stored);
           if (message !== "") counts.refused++;
           if (isSeen)
             counts[
               (stored.namespace ?? TENANT) === TENANT ? "inside" : "outside"
             ]++;
+        }
+
+        // The objects of one call do not affect each other's verdicts.
+        const receiving = (objects) =>
+          refusal(
+            step.xr,
+            {},
+            {
+              ...policies,
+              required: {
+                requiredResources: { a: { items: objects.map(resourceOf) } },
+              },
+            },
+          );
+        expect(await receiving(admitted)).toBe("");
+        for (const { kind, namespace } of PLACES) {
+          const stored = refused.findLast(
+            (one) => one.kind === kind && one.namespace === namespace,
+          );
+          const before = admitted.findLast(
+            (one) => one.namespace === namespace,
+          );
+          if (stored && before)
+            expect(await receiving([before, stored])).not.toBe("");
         }
       },
     ),

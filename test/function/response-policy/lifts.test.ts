@@ -224,8 +224,10 @@ describe("a refusal's remedy", () => {
   });
 
   it("permits only the change that was refused, and warns of an unsafe kind", async () => {
-    const release = (labels) =>
-      composing(object("helm.m.crossplane.io/v1beta1", "Release", { labels }));
+    const release = (annotations) =>
+      composing(
+        object("helm.m.crossplane.io/v1beta1", "Release", { annotations }),
+      );
     const earlier = release({});
     const message = await refusal(namespacedXr, release({ a: "b" }), earlier);
     const rules = remedyIn(message);
@@ -326,7 +328,7 @@ describe("under the restricted profile", () => {
     ).toBe("");
   });
 
-  it("an open permit still lets a claim's hook change an earlier step's resource", async () => {
+  it("an open permit still lets a claim's hook label an earlier step's resource", async () => {
     const changed = composing(deployment({ labels: { team: "a" } }));
     const rules = when('context.change == "modify"');
 

@@ -5,7 +5,6 @@ import { codeBlock } from "../../support/code-blocks.js";
 import { claimedXr, configMap, namespacedXr, object } from "./pipeline.js";
 import {
   composing,
-  labelled,
   nestedXr,
   NO_READS,
   OUTSIDE,
@@ -155,45 +154,6 @@ describe("a claim's module with a permit for ConfigMaps", () => {
   });
 });
 
-describe("the connection Secret of a claim's managed resource", () => {
-  const rules = compose("s3.aws.upbound.io/Bucket");
-  const bucket = (namespace: string, name = "a", region = "eu") => {
-    const { resource } = object("s3.aws.upbound.io/v1beta1", "Bucket");
-    const spec = { region, writeConnectionSecretToRef: { name, namespace } };
-    return composing({ resource: { ...resource, spec } });
-  };
-
-  it("needs @unconfined in another namespace, because the module would receive it", async () => {
-    expect(await refusal(claimedXr, bucket("team-a"), { rules })).toBe("");
-    expect(await refusal(claimedXr, bucket("platform"), { rules })).toContain(
-      `with a connection Secret in namespace "platform", which the compositionPolicy ${OUTSIDE}`,
-    );
-    expect(
-      await refusal(claimedXr, bucket("platform"), {
-        rules: `@unconfined ${rules}`,
-      }),
-    ).toBe("");
-  });
-
-  it("is refused with the remedy that keeps other Secrets closed", async () => {
-    expect(await refusal(claimedXr, bucket("platform"), { rules })).toMatch(
-      /set spec\.writeConnectionSecretToRef\.namespace .* every Secret$/u,
-    );
-  });
-
-  it("may stay where an earlier step put it, but not change to another one there", async () => {
-    const request = { ...bucket("platform"), rules };
-
-    expect(
-      await refusal(claimedXr, bucket("platform", "a", "us"), request),
-    ).toBe("");
-    expect(await refusal(claimedXr, {}, request)).toBe("");
-    expect(
-      await refusal(claimedXr, bucket("platform", "b"), request),
-    ).toContain(OUTSIDE);
-  });
-});
-
 describe("a refusal for another namespace", () => {
   const OWN = read(
     `${SECRETS} when { context has namespace && context.namespace == principal.namespace }`,
@@ -298,30 +258,38 @@ describe("a list type", () => {
   });
 });
 
-describe("the tenant of a cluster-scoped XR", () => {
-  const operator = `${read("resource)")} @unconfined ${read('resource) when { principal.namespace == "platform" }')}`;
-  const xrWith = (label: string | null, namespace: string) => {
-    const xr = {
-      resource: { ...claimedXr.resource, spec: { claimRef: { namespace } } },
-    };
-    return label === null ? xr : labelled(xr, label);
-  };
-
-  it.each([
-    { label: "team-a", claim: "platform", isPlatform: false },
-    { label: "platform", claim: "team-a", isPlatform: true },
-    { label: "", claim: "platform", isPlatform: true },
-    { label: null, claim: "platform", isPlatform: true },
-  ])(
-    "is the label $label, or else the claimRef's $claim",
-    async ({ claim, isPlatform, label }) => {
-      const response = selecting("Secret", { name: "a", namespace: "shared" });
-
-      const message = await refusal(xrWith(label, claim), response, {
-        operator,
+describe("another spelling of a kind", () => {
+  it("does not get @unconfined from a rule that excludes the kind", async () => {
+    const rules =
+      read(
+        'resource) when { resource in [Kind::"core/secret", Kind::"core/Secret"] }',
+      ) +
+      `@unconfined ${read('resource) unless { resource == Kind::"core/Secret" }')}`;
+    const reading = (kind: string, namespace: string) =>
+      refusal(namespacedXr, selecting(kind, { name: "a", namespace }), {
+        rules,
       });
 
-      expect(message === "", message).toBe(isPlatform);
-    },
+    expect(await reading("secret", "platform")).toContain(OUTSIDE);
+    expect(await reading("secret", "team-a")).toBe("");
+    expect(await reading("ConfigMap", "platform")).toBe("");
+  });
+});
+
+it("a pinned module's forbid for a namespace covers a name with that namespace before a slash", async () => {
+  const input = { module: { type: "Path", path: "greeter.wasm" } };
+  const rules =
+    read("resource)") +
+    rule(
+      "forbid",
+      "requireResource",
+      'resource) when { context has namespace && context.namespace == "platform" }',
+    );
+  const reading = (name: string) =>
+    refusal(namespacedXr, selecting("Secret", { name }), { input, rules });
+
+  expect(await reading("platform/a")).toContain(
+    "does not permit (requireResource)",
   );
+  expect(await reading("team-a/a")).toBe("");
 });

@@ -8,7 +8,7 @@ import {
   RunFunctionResponseSchema,
   Severity,
 } from "../../../src/gen/run_function_pb.js";
-import type { Logger } from "../../../src/common/ports.js";
+import type { Logger, RequestScope } from "../../../src/common/ports.js";
 import { createTestPolicyEngine } from "../../support/policy-engine.js";
 import {
   fakeEngine,
@@ -31,6 +31,9 @@ export interface Exchange {
   readonly response: Response | Uint8Array;
   /** Receives the request that the module gets. */
   readonly onRun?: (bytes: Uint8Array) => unknown;
+  /** Receives each authorization request for the policy engine, also if its decision is cached. */
+  readonly onDecision?: (request: object) => unknown;
+  readonly scope?: RequestScope;
 }
 
 const UID = "0fcde164-eaed-483f-8010-81ea6b6dc699";
@@ -83,9 +86,11 @@ export function useRefusals(): (exchange: Exchange) => Promise<string> {
     composition,
     operator,
     logger,
+    onDecision,
     onRun,
     request,
     response,
+    scope = openScope(),
   }) => {
     const compiled =
       operator === undefined
@@ -102,7 +107,13 @@ export function useRefusals(): (exchange: Exchange) => Promise<string> {
       {
         ...(logger && { logger }),
         admission: testAdmission({
-          engine,
+          engine: {
+            ...engine,
+            decide(policy, principal, asked, ...rest) {
+              onDecision?.(asked);
+              return engine.decide(policy, principal, asked, ...rest);
+            },
+          },
           operatorPolicy: () => compiled?.policy ?? null,
         }),
       },
@@ -117,7 +128,7 @@ export function useRefusals(): (exchange: Exchange) => Promise<string> {
         },
         ...request,
       }),
-      openScope(),
+      scope,
     );
     if (outcome.kind !== "response") throw new Error(outcome.kind);
     if (

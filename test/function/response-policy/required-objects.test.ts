@@ -1,6 +1,7 @@
 /** A tenant's module runs only if it could require every required resource of its request. */
 import { describe, expect, it } from "vitest";
 
+import { openScope } from "../fixtures.js";
 import { claimedXr, clusterXr, namespacedXr, object } from "./pipeline.js";
 import { NO_READS, rule, useTenantRefusals } from "./tenant-step.js";
 
@@ -48,6 +49,12 @@ describe("a required resource that no lifting permit covers", () => {
     { name: "in the tenant's namespace", items: [SETTINGS] },
     { name: "without a namespace", items: [item("Node")] },
     { name: "for a claim", items: [SECRET], xr: claimedXr },
+    { name: "for a cluster-scoped XR", items: [SECRET], xr: clusterXr },
+    {
+      name: "of another kind than the permitted one before it",
+      items: [SETTINGS, item("Secret", "team-a")],
+      rules: named("ConfigMap"),
+    },
     { name: "from an HTTP module", items: [SECRET], type: "HTTP" },
     { name: "in the old field", items: [SECRET], field: "extraResources" },
     { name: "of another kind", items: [SECRET], rules: named("ConfigMap") },
@@ -94,7 +101,7 @@ describe("a required resource that no lifting permit covers", () => {
       operator: 'forbid (principal, action, resource == Kind::"core/Secret");',
     },
     {
-      name: "that the restricted profile shows",
+      name: "under the restricted profile",
       items: [FOREIGN],
       rules: named("ConfigMap"),
       input: PROFILE,
@@ -105,7 +112,7 @@ describe("a required resource that no lifting permit covers", () => {
       const message = await outcome(items, options);
 
       expect(message).toMatch(/would receive .*rename the step.*permit/u);
-      expect(message).not.toMatch(/its-name|platform/u);
+      expect(message).not.toMatch(/its-name|(?<!the )platform/u);
     },
   );
 
@@ -175,11 +182,6 @@ describe("the module receives", () => {
       items: [SECRET],
       operator: `@unconfined ${read()}`,
     },
-    {
-      name: "anything for a cluster-scoped XR",
-      items: [SECRET],
-      xr: clusterXr,
-    },
     { name: "anything from a Path", items: [SECRET], type: "Path" },
     {
       name: "anything if it is pinned",
@@ -207,17 +209,128 @@ it("the check of many objects yields the thread, also if its decisions are cache
   expect(turns).toBeGreaterThan(5);
 });
 
-describe("the module runs without the object", () => {
-  it.each([
-    { name: "if a selector matched nothing", items: [] },
-    { name: "if the profile hides it", items: [FOREIGN], input: PROFILE },
-    {
-      name: "if the profile hides a Secret",
-      items: [SECRET],
-      input: PROFILE,
-      rules: read(),
-    },
-  ])("$name", async ({ items, ...options }) => {
-    expect(await outcome(items, options)).toBe("unseen");
+it("the module runs if a selector matched nothing", async () => {
+  expect(await outcome([])).toBe("unseen");
+});
+
+describe("the restricted profile", () => {
+  const PINNED = { ...PROFILE, module: { type: "Path", path: "greeter.wasm" } };
+  const EXCLUDES_PRIVATE = named(
+    "ConfigMap",
+    "context has labels && context.labels has app && !(context.labels has private)",
+  );
+  const withLabels = (labels) => item("ConfigMap", "team-a", { labels });
+
+  describe.each([
+    { name: "a tenant's step", input: PROFILE },
+    { name: "a pinned step", input: PINNED },
+  ])("of $name", ({ input }) => {
+    it.each([
+      { name: "no permit", items: [SETTINGS], rules: "" },
+      {
+        name: "a shared namespace",
+        items: [FOREIGN],
+        rules: named("ConfigMap", OWN),
+      },
+      {
+        name: "a permitted Secret",
+        items: [item("Secret", "team-a")],
+        rules: named("Secret"),
+      },
+      {
+        name: "a Secret in lower case",
+        items: [item("secret", "team-a")],
+        rules: `@unconfined ${read()}`,
+      },
+      {
+        name: "an excluded label",
+        items: [withLabels({ app: "a", private: "yes" })],
+        rules: EXCLUDES_PRIVATE,
+      },
+      {
+        name: "the second of two objects",
+        items: [SETTINGS, FOREIGN],
+        rules: named("ConfigMap", OWN),
+      },
+    ])(
+      "refuses the call, and omits no object: $name",
+      async ({ items, rules }) => {
+        const message = await outcome(items, { input, rules });
+
+        expect(message).toMatch(/would receive .*rename the step/u);
+        expect(message).not.toContain("its-name");
+      },
+    );
+
+    it("delivers a permitted object", async () => {
+      const rules = EXCLUDES_PRIVATE;
+
+      expect(await outcome([withLabels({ app: "a" })], { input, rules })).toBe(
+        "seen",
+      );
+    });
+  });
+
+  it("is what refuses the excluded label, because a step without it receives that object", async () => {
+    const items = [withLabels({ app: "a", private: "yes" })];
+
+    expect(await outcome(items, { rules: EXCLUDES_PRIVATE })).toBe("seen");
+  });
+
+  it("advises a credential in place of a Secret", async () => {
+    expect(await outcome([SECRET], { input: PROFILE })).toMatch(
+      /step credential$/u,
+    );
+  });
+});
+
+describe("the search for a permitted selector", () => {
+  const zone = object("example.org/v1", "Zone", { name: "its-name" });
+  const teams = Array.from({ length: 50 }, (_, at) =>
+    named(
+      "ConfigMap",
+      `context has namespace && context.namespace == "shared-${at}"`,
+    ),
+  ).join("");
+  const zones = (condition: string) =>
+    read(`resource == Kind::"example.org/Zone") when { ${condition} }`);
+
+  it("does not try the policy's namespaces if the tenant's is enough", async () => {
+    const namespaces = new Set();
+    const onDecision = ({ namespace }) => namespaces.add(namespace ?? null);
+
+    expect(
+      await outcome([zone], {
+        rules: teams + zones("context has name"),
+        onDecision,
+      }),
+    ).toBe("seen");
+
+    expect(namespaces).toEqual(new Set(["team-a", null]));
+  });
+
+  it("still finds a selector that needs one of them", async () => {
+    const rules = `${teams} @unconfined ${zones('context has namespace && context.namespace == "shared-49"')}`;
+
+    expect(await outcome([zone], { rules })).toBe("seen");
+  });
+
+  it("ends with its call, also if every decision is cached", async () => {
+    const rules = named("ConfigMap", "context has name");
+    await outcome([SETTINGS], { rules });
+    const scope = openScope();
+    let decisions = 0;
+    function onDecision() {
+      if (++decisions === 100) scope.cancel();
+    }
+
+    await outcome(Array(1_000).fill(SETTINGS), {
+      rules,
+      scope,
+      onDecision,
+    }).catch(() => "cancelled");
+
+    expect(decisions).toBeLessThan(110);
+    expect(decisions).toBeGreaterThanOrEqual(100);
   });
 });

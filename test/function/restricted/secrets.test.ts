@@ -55,7 +55,7 @@ const everywhere = (form) => {
       object: { ...wrapping(form), connectionDetails: details, ready: 1 },
     },
   };
-  const required = { all: { items: [{ resource: secret() }, wrapping(form)] } };
+  const required = { all: { items: [wrapping(form)] } };
   return {
     observed: state,
     desired: state,
@@ -373,19 +373,24 @@ describe("function/restricted required resources", () => {
       want: ["own"],
     },
   ])(
-    "delivers only the resources that the module is permitted to require, given $name",
+    "delivers the resources that the module is permitted to require, and refuses a call with another, given $name",
     async ({ want, ...step }) => {
-      const required = { earlier: { items } };
+      for (const field of ["requiredResources", "extraResources"])
+        for (const item of items) {
+          const { refusal, seen } = await call({
+            ...step,
+            request: { [field]: { earlier: { items: [item] } } },
+          });
 
-      const { seen } = await call({
-        ...step,
-        request: { requiredResources: required, extraResources: required },
-      });
-
-      for (const { earlier } of [seen.requiredResources, seen.extraResources])
-        expect(
-          earlier.items.map(({ resource }) => resource.metadata.name),
-        ).toEqual(want);
+          const { name } = item.resource.metadata;
+          if (want.includes(name))
+            expect(seen[field].earlier.items).toMatchObject([item]);
+          else
+            expect([seen, refusal]).toEqual([
+              undefined,
+              expect.stringContaining("would receive"),
+            ]);
+        }
     },
   );
 });

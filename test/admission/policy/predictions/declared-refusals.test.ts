@@ -50,22 +50,52 @@ describe("admission/policy/predictions/declared-refusals", () => {
     ]);
   });
 
+  it("reports a Secret, which the restricted profile withholds despite a permit", async () => {
+    const admission = testAdmission({ engine });
+    const input = admission.readInput({
+      ...greeterInput,
+      profile: "restricted",
+      compositionPolicy: "permit (principal, action, resource);",
+    });
+    const resources = ["core/Secret", "core/ConfigMap"].map((kind) => ({
+      kind,
+      by: ["name"],
+    }));
+
+    const refusals = await admission.declaredRefusals(
+      {
+        compositionPolicy: (await engine.compile(input.compositionPolicy))
+          .policy,
+        input,
+        manifest: manifestOf({}, { declares: { composes: [], resources } }),
+        module: "m",
+        xr: compositeFromJson(namespacedXr.resource),
+      },
+      recordingLogger().logger,
+    );
+
+    expect(refusals).toEqual([
+      expect.stringMatching(
+        /core\/Secret, which the restricted profile withholds/u,
+      ),
+    ]);
+  });
+
+  const ALL_DECLARED = [
+    "composes core/ConfigMap",
+    "composes apps/Deployment",
+    "composes helm.m.crossplane.io/Release",
+    "requires core/Secret",
+  ];
+
   it.each([
     {
       name: "a namespaced XR",
       xr: namespacedXr,
       want: ["composes helm.m.crossplane.io/Release", "requires core/Secret"],
     },
-    {
-      name: "a claim",
-      xr: claimedXr,
-      want: [
-        "composes core/ConfigMap",
-        "composes helm.m.crossplane.io/Release",
-        "requires core/Secret",
-      ],
-    },
-    { name: "a cluster-scoped XR", xr: clusterXr, want: [] },
+    { name: "a claim", xr: claimedXr, want: ALL_DECLARED },
+    { name: "a cluster-scoped XR", xr: clusterXr, want: ALL_DECLARED },
   ])("applies the default for tenants to $name", async ({ xr, want }) => {
     const admission = testAdmission({ engine });
     const input = admission.readInput({
@@ -78,6 +108,7 @@ describe("admission/policy/predictions/declared-refusals", () => {
       composes: [
         { kind: "example.org/App", changes: ["modify"] },
         { kind: "core/ConfigMap", changes: ["add"] },
+        { kind: "apps/Deployment", changes: ["modify"] },
         { kind: "helm.m.crossplane.io/Release", changes: ["add"] },
       ],
       resources: [{ kind: "core/Secret", by: ["name"] }],

@@ -1,0 +1,140 @@
+/** Applies the default for tenants to the changes that a response makes to the desired state. */
+import { quoted } from "../../../common/errors.js";
+import { actions, type ComposeResourceRequest } from "../../cedar/actions.js";
+import type { CompiledPolicy } from "../../cedar/policy.js";
+import {
+  isConfined,
+  isOtherNamespace,
+  mayLabelOrRemove,
+} from "../confinement/confinement.js";
+import { namespaceRemedy, type RefusedObject } from "../confinement/refusal.js";
+import type { Confinement } from "../response-layer.js";
+import { type CheckedCall, confine } from "./check-items.js";
+import type { ChangeReader, DesiredChange } from "./desired-change.js";
+
+const action = "composeResource";
+
+/**
+ * @param request builds the authorization request with the attributes that a policy reads
+ * @throws AdmissionError compose-refused
+ */
+export async function confineChanges(
+  call: CheckedCall,
+  changes: readonly DesiredChange[],
+  reader: ChangeReader,
+  request: (
+    change: DesiredChange,
+    policy: CompiledPolicy,
+  ) => ComposeResourceRequest,
+): Promise<void> {
+  const { confinement } = call.layers;
+  if (confinement === null) return;
+  const added = new Set(
+    changes.filter(({ change }) => change === "add").map(({ name }) => name),
+  );
+  // Crossplane keeps an observed object's name when its kind changes. A module that replaces an earlier
+  // resource for one reconcile would therefore choose that resource's name from then on.
+  const writesBody = (change: DesiredChange) =>
+    change.change === "remove"
+      ? added.has(change.name) && change.replacedBy === undefined
+      : !reader.changesOnlyLabels(change);
+  const confined = changes.filter((change) =>
+    isConfined(confinement, outlineOf(change), () => writesBody(change)),
+  );
+  const tenantNamespace = call.step.namespace();
+  await confine(call, confined, {
+    action,
+    request,
+    describe: (change, object) =>
+      `composed ${actions[action].describe(outlineOf(change))}${otherNamespaceText(object)}`,
+    objectOf: (change) =>
+      refusedObject(change, reader, confinement, tenantNamespace),
+  });
+}
+
+/** Extends a layer's refusal of a resource that lacks a namespace; otherwise "". */
+export function forgottenNamespaceHint(
+  change: DesiredChange,
+  confinement: Confinement | null,
+): string {
+  return confinement && lacksNamespace(change, confinement)
+    ? `; ${namespaceRemedy(change.object.kind ?? "")}`
+    : "";
+}
+
+function refusedObject(
+  change: DesiredChange,
+  reader: ChangeReader,
+  confinement: Confinement,
+  tenantNamespace: string,
+): RefusedObject {
+  const { kind, namespace } = change.object;
+  const object = {
+    kind: kind ?? "",
+    namespace,
+    change: change.change,
+    // Under the profile, only an earlier step can have put a resource into another namespace.
+    isOutside:
+      !confinement.hasProfile && isOtherNamespace(namespace, tenantNamespace),
+    lacksNamespace: lacksNamespace(change, confinement),
+    editedField: mayLabelOrRemove(confinement)
+      ? editedFieldOf(change, reader)
+      : undefined,
+  };
+  // Crossplane sends the module the connection Secret, whoever owns it.
+  const stated = reader.newSecretNamespace(change);
+  if (stated === null) return object;
+  // Server-side apply merges a lone name with the namespace that Crossplane gave a cluster-scoped object.
+  const isSecretOutside =
+    stated === "" ? namespace === "" : stated !== tenantNamespace;
+  return isSecretOutside
+    ? { ...object, isOutside: true, otherSecretNamespace: stated }
+    : object;
+}
+
+function editedFieldOf(
+  change: DesiredChange,
+  reader: ChangeReader,
+): RefusedObject["editedField"] {
+  if (change.change === "remove")
+    return () => "the kind under this composition resource name";
+  if (change.change === "add" || change.through !== undefined) return undefined;
+  return () => reader.editedField(change);
+}
+
+/** Whether the module could have given a resource a namespace, and it has none. */
+function lacksNamespace(
+  { change, name, object, through }: DesiredChange,
+  { hasProfile }: Confinement,
+): boolean {
+  if (name === null || through !== undefined || object.namespace !== "")
+    return false;
+  return change === "add" || (change === "modify" && !hasProfile);
+}
+
+function otherNamespaceText({
+  isOutside,
+  namespace,
+  otherSecretNamespace,
+}: RefusedObject): string {
+  if (otherSecretNamespace === "")
+    return " with a connection Secret whose namespace it does not state";
+  if (otherSecretNamespace !== undefined)
+    return ` with a connection Secret in namespace ${quoted(otherSecretNamespace, 253)}`;
+  return isOutside ? ` in namespace ${quoted(namespace, 253)}` : "";
+}
+
+/** Builds a `composeResource` request without the object's identity. */
+function outlineOf({
+  change,
+  name,
+  object,
+}: DesiredChange): ComposeResourceRequest {
+  return {
+    action,
+    kind: object.kind ?? "",
+    change,
+    name: name ?? "",
+    target: name === null ? "composite" : "composed",
+  };
+}
