@@ -16,17 +16,23 @@ import {
 } from "../bench.js";
 import { type LoadPlan, requireAllOk } from "../load-client.js";
 import { cpuUs } from "../process-usage.js";
-import { observedResource, realisticStates } from "../realistic-state.js";
+import {
+  desiredResource,
+  observedResource,
+  realisticStates,
+} from "../realistic-state.js";
 import { type BenchRegistry, startRegistry } from "../registry.js";
-import { type RequestParts, smallState } from "../request.js";
+import { type RequestParts, smallState, stateEntry } from "../request.js";
 import { formatUs, ratioRow, type Row } from "../table.js";
-import { prepareHook } from "./restricted.js";
+import { moduleWithDesired, prepareHook } from "./restricted.js";
 
 type Load = Pick<LoadPlan, "concurrency" | "roundCalls">;
 
 const BY_NAME = `permit (principal, action == Action::"composeResource", resource)
 when { context.name != "" };`;
-const NAMED_KINDS = `permit (principal, action == Action::"pullModule", resource);
+const ONLY_PULL =
+  'permit (principal, action == Action::"pullModule", resource);';
+const NAMED_KINDS = `${ONLY_PULL}
 permit (principal, action == Action::"composeResource", resource)
 when { resource in [Kind::"core/ConfigMap", Kind::"sql.cloud.example.org/Instance"]
        && context has objectNamespace && context.objectNamespace == principal.namespace };
@@ -53,6 +59,7 @@ export const baseline: Case = {
     const pinned = { ...parts, module: { path: hook.path } };
     const wasm = await readFile(join(bench.moduleDir, hook.path));
     const registry = await startRegistry(wasm, false);
+    const labeller = await startRegistry(await labellingModule(), false);
     const steps = {
       "no policy": pinned,
       "a response policy": { ...pinned, compositionPolicy: BY_NAME },
@@ -63,6 +70,11 @@ export const baseline: Case = {
       },
       "a tenant's named permit": tenantStep(registry),
       "a tenant's 50 required resources": withRequired(tenantStep(registry)),
+      "a tenant's labels": {
+        ...tenantStep(labeller),
+        compositionPolicy: ONLY_PULL,
+        desired: realisticStates(50).desired,
+      },
     } as const;
     const servers: ServerProcess[] = [];
     try {
@@ -91,6 +103,7 @@ export const baseline: Case = {
     } finally {
       for (const server of servers) await server.stop();
       await registry.close();
+      await labeller.close();
     }
   },
 };
@@ -109,6 +122,19 @@ function tenantStep({
     compositionPolicy: NAMED_KINDS,
     observed: realisticStates(50, undefined, xr).observed,
   };
+}
+
+/** A module that adds a label to each of an earlier step's 50 resources. */
+function labellingModule(): Promise<Uint8Array> {
+  const entries = Array.from({ length: 50 }, (_, index) => {
+    const resource = desiredResource(index);
+    const labels = { ...resource.metadata.labels, team: "payments" };
+    return stateEntry(`database-${index}`, {
+      ...resource,
+      metadata: { labels },
+    });
+  });
+  return moduleWithDesired(Buffer.concat(entries));
 }
 
 /** Adds required resources in the tenant's namespace, and the manual's rule for them. */

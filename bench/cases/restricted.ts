@@ -81,11 +81,7 @@ export async function prepareHook(bench: Bench): Promise<Hook> {
     metadata: { labels: { "app.kubernetes.io/name": "orders" } },
     data: { DATABASE: "orders-0.eu-central-1.db.example.org" },
   });
-  // Reorders every map, as an SDK does.
-  const state = shuffleMaps(bytesField(3, Buffer.concat([desired, added])));
-  const wasm = await moduleWithResponse(
-    Buffer.concat([Uint8Array.of(0x12), state.subarray(1)]),
-  );
+  const wasm = await moduleWithDesired(Buffer.concat([desired, added]));
   const hook = { name: "hook", path: "hook.wasm", sizeBytes: wasm.length };
   await writeFile(join(bench.moduleDir, hook.path), wasm);
   const policyFile = join(bench.workDir, "restricted.cedar");
@@ -110,4 +106,12 @@ function moduleWithResponse(response: Buffer): Promise<Uint8Array> {
     (data (i32.const 0) "${data}")
     (func (export "wasmfn_alloc") (param i32) (result i32) (i32.const ${response.length}))
     (func (export "wasmfn_run") (param i32 i32) (result i64) (i64.const ${response.length})))`);
+}
+
+/** Builds a module that returns a desired state, with every map reordered, as an SDK does. */
+export function moduleWithDesired(desired: Uint8Array): Promise<Uint8Array> {
+  const state = shuffleMaps(bytesField(3, desired));
+  return moduleWithResponse(
+    Buffer.concat([Uint8Array.of(0x12), state.subarray(1)]),
+  );
 }
