@@ -1,3 +1,4 @@
+import { isSecretKind } from "../../util/formats/secret-kind.js";
 import type { ResourceKind } from "../cedar/actions.js";
 
 /** A generous length limit: a valid group and kind total at most 316 characters. */
@@ -21,6 +22,11 @@ export function resourceKindOf(
 
 export function groupOf(kind: ResourceKind): string {
   return kind.slice(0, kind.indexOf("/"));
+}
+
+/** Whether a kind is a Secret or a list of Secrets, in any spelling. */
+export function isSecret(kind: ResourceKind): boolean {
+  return isSecretKind(kind.slice(kind.indexOf("/") + 1));
 }
 
 /**

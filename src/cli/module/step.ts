@@ -1,6 +1,6 @@
 import { type Command, InvalidArgumentError } from "commander";
 
-import { parseFieldPath } from "../../admission/index.js";
+import { isSecret, parseFieldPath } from "../../admission/index.js";
 import { ConfigError } from "../../config/config.js";
 import { outputOption } from "../common/options.js";
 import { jsonLine } from "../common/json-line.js";
@@ -113,6 +113,12 @@ async function step(
     const found = await readArtifact(ref, publisher, config.maxModuleBytes);
     if (found.manifest !== null)
       requireRuntime(found.manifest, `OCI ${ref.text}`);
+    const required = found.manifest?.declares.resources ?? [];
+    if (from !== undefined && required.some(({ kind }) => isSecret(kind)))
+      throw new ConfigError(
+        "flag-invalid",
+        "--from prints a step with the restricted profile, which refuses a required Secret, and the module's manifest lists one in requires.resources: let the module read a step credential instead",
+      );
     const moduleStep = stepFor(ref, found, options);
     process.stdout.write(
       output === "json"

@@ -95,7 +95,7 @@ describe("validate: a tenant step's requirement", () => {
       input: PROFILE,
     },
     {
-      name: "for Secrets, which the profile withholds",
+      name: "for Secrets, which the profile refuses",
       selector: { kind: "Secret", namespace: OWN.namespace, matchLabels: {} },
       rules: `@unconfined ${read("")}`,
       input: PROFILE,

@@ -105,11 +105,18 @@ describe.each([
 
 describe("the manual's rules", () => {
   it.each([namespacedXr, claimedXr])(
-    "for the platform's XRs give nothing to a tenant's",
+    "for the platform's XRs let a tenant's module change only its XR",
     async (xr) => {
       expect(
         await refusal(xr, READS_SECRET, { rules: TRUST_PLATFORM }),
       ).not.toBe("");
+      expect(
+        await refusal(
+          xr,
+          { desired: { composite: status } },
+          { rules: TRUST_PLATFORM },
+        ),
+      ).toBe("");
       expect(await refusal(xr, READS_SECRET)).not.toContain("without a claim");
     },
   );
@@ -234,7 +241,14 @@ describe.each([
     );
   });
 
-  it("does not say so for a removal", async () => {
+  it("does not say so for a label or a removal", async () => {
+    const labelledQueue = composing(
+      object("example.org/v1", "Queue", { labels: { a: "b" } }),
+    );
+
+    expect(await refusal(xr, labelledQueue, queue)).not.toContain(
+      "metadata.namespace",
+    );
     expect(await refusal(xr, {}, queue)).not.toContain("metadata.namespace");
   });
 });

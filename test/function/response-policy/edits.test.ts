@@ -26,6 +26,10 @@ const withMetadata = (fields: object) =>
 const rulesIn = (message: string) =>
   message.slice(message.indexOf("permit (principal"));
 
+/** Under the restricted profile, a refusal ends with a condition for the step's own permit. */
+const withCondition = (permit: string, message: string) =>
+  permit.replace(/;$/u, ` ${message.slice(message.indexOf("when {"))};`);
+
 const ANY_CHANGE = rule("permit", "composeResource");
 const PROFILE = { profile: "restricted" };
 
@@ -44,11 +48,11 @@ describe.each([
   },
   { name: "a claim's hook", xr: claimedXr, rules: ANY_CHANGE, input: PROFILE },
 ])("the module of $name", ({ input, rules, xr }) => {
-  const returning = (resource, more = "") =>
+  const returning = (resource, policy = rules) =>
     refusal(xr, composing(resource), {
       ...EARLIER,
       input,
-      rules: rules + more,
+      rules: policy,
     });
 
   it.each([
@@ -94,7 +98,10 @@ describe.each([
       `"a" (modify), which the compositionPolicy ${NO_WRITES}`,
     );
     expect(message).toContain(`need not change ${field},`);
-    expect(await returning(resource, rulesIn(message))).toBe("");
+    const policy = input
+      ? withCondition(rules, message)
+      : rules + rulesIn(message);
+    expect(await returning(resource, policy)).toBe("");
   });
 });
 
@@ -120,10 +127,6 @@ describe("the module of a namespaced XR", () => {
         connectionDetails: { a: Uint8Array.of(1) },
       },
     },
-    {
-      field: "the kind under this composition resource name",
-      resource: configMap({ name: "chosen" }),
-    },
   ])(
     "needs the printed rules to change $field",
     async ({ field, resource }) => {
@@ -133,6 +136,21 @@ describe("the module of a namespaced XR", () => {
       expect(await returning(resource, rulesIn(message))).toBe("");
     },
   );
+
+  it("cannot put a ConfigMap under its name, which would choose its object's name", async () => {
+    const chosen = configMap({ name: "chosen" });
+
+    expect(await returning(chosen)).toMatch(
+      /"a" \(remove\).* a composition resource name of its own$/u,
+    );
+    expect(
+      await refusal(
+        namespacedXr,
+        { desired: { resources: { b: chosen } } },
+        EARLIER,
+      ),
+    ).toBe("");
+  });
 
   it("may add the first label, and so the metadata", async () => {
     const bare = { apiVersion: "example.org/v1", kind: "DatabaseClaim" };
@@ -233,7 +251,7 @@ describe("the module of a namespaced XR", () => {
   });
 });
 
-it("a claim's hook can edit an earlier resource of another namespace with the printed rule", async () => {
+it("a claim's hook can edit an earlier resource of another namespace with the printed condition", async () => {
   const version = (spec) =>
     composing(edited({ metadata: { namespace: "platform" }, spec }));
   const editing = (rules: string) =>
@@ -246,5 +264,27 @@ it("a claim's hook can edit an earlier resource of another namespace with the pr
   const message = await editing(ANY_CHANGE);
 
   expect(message).toContain(NO_WRITES);
-  expect(await editing(rulesIn(message))).toBe("");
+  expect(await editing(withCondition(ANY_CHANGE, message))).toBe("");
+});
+
+it("the manual's rule lets a hook set a label, and nothing else", async () => {
+  const rules = codeBlock("docs/restricted-profile.md", "cedar", "labelKeys");
+  const hook = (before, after, composite?) =>
+    refusal(
+      namespacedXr,
+      { desired: { composite, resources: { a: after } } },
+      { ...composing(before), input: PROFILE, rules },
+    );
+  const before = { resource: DATABASE };
+  const settings = (data) => ({ resource: { ...configMap().resource, data } });
+
+  expect(
+    await hook(before, withMetadata({ labels: { app: "shop", team: "a" } })),
+  ).toBe("");
+  expect(
+    await hook(before, withMetadata({ labels: { app: "other" } })),
+  ).not.toBe("");
+  expect(await hook(before, edited({ spec: {} }))).not.toBe("");
+  expect(await hook(before, before, status)).not.toBe("");
+  expect(await hook(settings({ a: "1" }), settings({ a: "2" }))).not.toBe("");
 });

@@ -262,8 +262,9 @@ it("a module receives exactly the objects that its permitted selectors return, a
           const isReturned = permitted.some((one) => selects(one, stored));
 
           expect(isSeen, JSON.stringify(stored)).toBe(message === "");
-          // The restricted profile also refuses an object with a label that the rule excludes.
-          if (isSeen || !step.input.profile || !stored.labels.private)
+          // The restricted profile tries neither a subset of the labels, nor an ignored namespace.
+          const isSpecial = stored.labels.private || !stored.namespace;
+          if (isSeen || !step.input.profile || !isSpecial)
             expect(isSeen, JSON.stringify(stored)).toBe(isReturned);
           (isSeen ? admitted : refused).push(stored);
           if (message !== "") counts.refused++;

@@ -2,13 +2,13 @@
  * Decides which required resources a module may receive. A request has only the objects, so each one is
  * evaluated through the selectors that match it.
  */
-import { isSecretKind } from "../../../util/formats/secret-kind.js";
 import { yieldToEventLoop } from "../../../util/yield.js";
 import type {
   RequireResourceRequest,
   ResourceKind,
 } from "../../cedar/actions.js";
 import type { SelectorLiterals } from "../../cedar/rules/selector-literals.js";
+import { isSecret } from "../resource-kind.js";
 import {
   type EvaluatingLayer,
   evaluatingLayers,
@@ -57,7 +57,7 @@ export type ObjectCheck = (
 type SelectorTest = (selector: RequireResourceRequest) => Promise<boolean>;
 
 const NOT_SHOWN: ObjectRefusal = {
-  reason: `which the restricted profile withholds, unless the policies permit it by its name, by all of its labels, or with its whole kind (${action})`,
+  reason: `which the restricted profile refuses, unless the policies permit it by its name, by all of its labels, or with its whole kind (${action})`,
   remedy: `${IF_SAFE}, permit it in one of these ways`,
 };
 
@@ -93,10 +93,9 @@ export function withheldKindRefusal(
   kind: ResourceKind,
   { isDefaultDeny }: ResponseLayers,
 ): ObjectRefusal | null {
-  if (!isDefaultDeny || !isSecretKind(kind.slice(kind.indexOf("/") + 1)))
-    return null;
+  if (!isDefaultDeny || !isSecret(kind)) return null;
   return {
-    reason: "which the restricted profile withholds, whatever is permitted",
+    reason: "which the restricted profile refuses, whatever is permitted",
     remedy: "if the module needs the secret, pass it as a step credential",
   };
 }

@@ -55,9 +55,10 @@ export async function confineChanges(
 /** Extends a layer's refusal of a resource that lacks a namespace; otherwise "". */
 export function forgottenNamespaceHint(
   change: DesiredChange,
+  reader: ChangeReader,
   confinement: Confinement | null,
 ): string {
-  return confinement && lacksNamespace(change, confinement)
+  return confinement && lacksNamespace(change, reader, confinement)
     ? `; ${namespaceRemedy(change.object.kind ?? "")}`
     : "";
 }
@@ -69,6 +70,8 @@ function refusedObject(
   tenantNamespace: string,
 ): RefusedObject {
   const { kind, namespace } = change.object;
+  const isPartlyAllowed = mayLabelOrRemove(confinement);
+  const isEdit = change.change === "modify" && change.through === undefined;
   const object = {
     kind: kind ?? "",
     namespace,
@@ -76,10 +79,10 @@ function refusedObject(
     // Under the profile, only an earlier step can have put a resource into another namespace.
     isOutside:
       !confinement.hasProfile && isOtherNamespace(namespace, tenantNamespace),
-    lacksNamespace: lacksNamespace(change, confinement),
-    editedField: mayLabelOrRemove(confinement)
-      ? editedFieldOf(change, reader)
-      : undefined,
+    lacksNamespace: () => lacksNamespace(change, reader, confinement),
+    isReplaced: isPartlyAllowed && change.change === "remove",
+    editedField:
+      isPartlyAllowed && isEdit ? () => reader.editedField(change) : undefined,
   };
   // Crossplane sends the module the connection Secret, whoever owns it.
   const stated = reader.newSecretNamespace(change);
@@ -92,24 +95,17 @@ function refusedObject(
     : object;
 }
 
-function editedFieldOf(
-  change: DesiredChange,
-  reader: ChangeReader,
-): RefusedObject["editedField"] {
-  if (change.change === "remove")
-    return () => "the kind under this composition resource name";
-  if (change.change === "add" || change.through !== undefined) return undefined;
-  return () => reader.editedField(change);
-}
-
 /** Whether the module could have given a resource a namespace, and it has none. */
 function lacksNamespace(
-  { change, name, object, through }: DesiredChange,
+  change: DesiredChange,
+  reader: ChangeReader,
   { hasProfile }: Confinement,
 ): boolean {
+  const { name, object, through } = change;
   if (name === null || through !== undefined || object.namespace !== "")
     return false;
-  return change === "add" || (change === "modify" && !hasProfile);
+  if (change.change !== "modify") return change.change === "add";
+  return !hasProfile && !reader.changesOnlyLabels(change);
 }
 
 function otherNamespaceText({

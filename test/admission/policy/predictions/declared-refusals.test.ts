@@ -50,7 +50,7 @@ describe("admission/policy/predictions/declared-refusals", () => {
     ]);
   });
 
-  it("reports a Secret, which the restricted profile withholds despite a permit", async () => {
+  it("reports a Secret, which the restricted profile refuses despite a permit", async () => {
     const admission = testAdmission({ engine });
     const input = admission.readInput({
       ...greeterInput,
@@ -76,7 +76,7 @@ describe("admission/policy/predictions/declared-refusals", () => {
 
     expect(refusals).toEqual([
       expect.stringMatching(
-        /core\/Secret, which the restricted profile withholds/u,
+        /core\/Secret, which the restricted profile refuses/u,
       ),
     ]);
   });
@@ -109,7 +109,7 @@ describe("admission/policy/predictions/declared-refusals", () => {
         { kind: "example.org/App", changes: ["modify"] },
         { kind: "core/ConfigMap", changes: ["add"] },
         { kind: "apps/Deployment", changes: ["modify"] },
-        { kind: "helm.m.crossplane.io/Release", changes: ["add"] },
+        { kind: "helm.m.crossplane.io/Release", changes: ["modify"] },
       ],
       resources: [{ kind: "core/Secret", by: ["name"] }],
     };

@@ -240,6 +240,18 @@ describe("cli/module/step --from", () => {
     ]);
   });
 
+  it("refuses a module that requires a Secret, which only a pinned step delivers", async () => {
+    const manifest = {
+      requires: { resources: [{ kind: "core/Secret", by: ["name"] }] },
+    };
+
+    expect(await step(manifest, "--from=spec.hook")).toMatchObject({
+      code: 2,
+      stderr: expect.stringContaining("step credential"),
+    });
+    expect(await step(manifest)).toMatchObject({ code: 0 });
+  });
+
   it("refuses a field outside spec and status", async () => {
     await expect(step(null, "--from=metadata.name")).resolves.toMatchObject({
       code: 2,
