@@ -10,9 +10,9 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 )
 
-// pipelineState is what one step passes to the next, with the XR's spec and the required resources.
+// pipelineState is what one step passes to the next, with the XR's spec and metadata, and the required resources.
 type pipelineState struct {
-	resources, context, status, spec, required object
+	resources, context, status, spec, metadata, required object
 }
 
 // rulesOf returns the rules in the step's config. The second version prefers `nextRules`.
@@ -29,6 +29,7 @@ func rulesOf(request []byte) ([]any, bool) {
 func applyRules(rules []any, request []byte) []byte {
 	state := pipelineState{resources: object{}, context: decode(at(request, 5)), status: object{}, required: object{}}
 	state.spec, _ = decode(at(request, 2, 1, 1))["spec"].(object)
+	state.metadata, _ = decode(at(request, 2, 1, 1))["metadata"].(object)
 	if status, ok := decode(at(request, 3, 1, 1))["status"].(object); ok {
 		state.status = status
 	}
@@ -60,7 +61,7 @@ func applyRules(rules []any, request []byte) []byte {
 
 // has looks up a path such as `context.vpc` or `resources.db.metadata.labels.tier`.
 func (s pipelineState) has(path string) bool {
-	var value any = object{"resources": s.resources, "context": s.context, "status": s.status, "spec": s.spec, "required": s.required}
+	var value any = object{"resources": s.resources, "context": s.context, "status": s.status, "spec": s.spec, "metadata": s.metadata, "required": s.required}
 	for key := range strings.SplitSeq(path, ".") {
 		parent, _ := value.(object)
 		value = parent[key]

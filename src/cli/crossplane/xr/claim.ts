@@ -2,11 +2,26 @@ import type { JsonObject } from "@bufbuild/protobuf";
 
 import { escaped } from "../../../common/errors.js";
 import { FileError } from "../../files/error.js";
-import { objectOrEmpty, textOrEmpty } from "../../files/objects/fields.js";
-import type {
-  KubernetesObject,
-  TypeMeta,
+import {
+  objectOrEmpty,
+  textOrEmpty,
+  without,
+} from "../../files/objects/fields.js";
+import {
+  type KubernetesObject,
+  type TypeMeta,
+  withObject,
 } from "../../files/objects/kubernetes-object.js";
+
+const CLAIM_ONLY_FIELDS = [
+  "compositeDeletePolicy",
+  "publishConnectionDetailsTo",
+  "resourceRef",
+  "writeConnectionSecretToRef",
+];
+
+/** The labels and annotations that Crossplane does not copy from a claim to its XR. */
+const RESERVED_KEY = /^[^/]*(?:kubernetes|k8s)\.io(?:\/|$)/u;
 
 /**
  * Whether an object looks like a claim of an XR type: it is in the same group, and either its
@@ -37,6 +52,31 @@ export function claimRefusal(claim: KubernetesObject, kind: string): FileError {
     "file-invalid",
     `${claim.root.where}: expected the composite resource, of kind ${escaped(kind)}, got its claim, of kind ${escaped(claim.kind)}: ${advice}`,
   );
+}
+
+/** Returns what Crossplane's `ServerSideCompositeSyncer` applies to a claim's XR. */
+export function xrOfClaim(
+  claim: KubernetesObject,
+  { annotations, apiVersion, kind, name }: KubernetesObject,
+): KubernetesObject {
+  const storedName = [...annotations].filter(
+    ([key]) => key === "crossplane.io/external-name",
+  );
+  const copied = (entries: ReadonlyMap<string, string>) =>
+    Object.fromEntries([...entries].filter(([key]) => !RESERVED_KEY.test(key)));
+  return withObject(claim, {
+    apiVersion,
+    kind,
+    metadata: {
+      name,
+      labels: copied(claim.labels),
+      annotations: copied(new Map([...claim.annotations, ...storedName])),
+    },
+    spec: CLAIM_ONLY_FIELDS.reduce(
+      without,
+      objectOrEmpty(claim.object["spec"]),
+    ),
+  });
 }
 
 /** The name of a claim's XR, or "" if it has none yet. */

@@ -29,6 +29,7 @@ import { claimRefusal } from "./claim.js";
 import {
   DEFAULT_UPDATE_POLICY,
   isLegacyDefinition,
+  LEGACY_FIELDS,
   OWN_FIELDS,
   ownFieldsOf,
   scopeOf,
@@ -47,7 +48,6 @@ import { type WriteError, writeErrors } from "./write-errors.js";
 
 /** Crossplane stores the XR's name in a label value, which has this length limit. */
 export const MAX_XR_NAME_CHARS = 63;
-const LEGACY_FIELDS = ["claimRef", "writeConnectionSecretToRef"];
 
 /**
  * Returns the XR as a cluster stores it: with defaults, a namespace if it needs one, and no unknown

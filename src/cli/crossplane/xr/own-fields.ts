@@ -20,6 +20,9 @@ export const OWN_FIELDS = [
   "resourceRefs",
 ];
 
+/** The fields that only a legacy XR has. */
+export const LEGACY_FIELDS = ["claimRef", "writeConnectionSecretToRef"];
+
 /** The fields that only Crossplane 1 manages, which an exported legacy XR may still have. */
 export const CROSSPLANE_1_FIELDS = [
   "environmentConfigRefs",

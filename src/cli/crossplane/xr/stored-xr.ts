@@ -34,7 +34,7 @@ import {
 import { hasPipelineDeletion, isDeleting } from "./deletion.js";
 
 const FINALIZER = "composite.apiextensions.crossplane.io";
-const PAUSED_ANNOTATION = "crossplane.io/paused";
+export const PAUSED_ANNOTATION = "crossplane.io/paused";
 
 export interface XrInputs extends FoundXr {
   /** Null for an Operation, and for a module that runs without a Composition. */

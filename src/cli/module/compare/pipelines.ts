@@ -7,10 +7,12 @@ import type { RenderInputs } from "../../pipeline/inputs.js";
 import type { Both, Side } from "./sides.js";
 
 export interface Pipelines {
-  /** The data from which each side's requests are built. They differ only by `xrdEdits`. */
+  /** The data from which each side's requests are built. They differ only by `xrEdits`. */
   readonly inputs: Both<RenderInputs>;
-  /** The XR's fields that the XRD defaults or prunes, on the new side only. */
-  readonly xrdEdits: readonly FieldEdit[];
+  /** The XR's fields that its file or its XRD changes, on the new side only. */
+  readonly xrEdits: readonly XrEdit[];
+  /** Whether the XR moves to these pipelines, so that its export is the result of another. */
+  readonly isMoved: boolean;
   /** The first steps, which both sides share. They run once. */
   readonly earlier: readonly PipelineStep[];
   /** The remaining steps of each side. */
@@ -26,6 +28,15 @@ export interface FieldEdit {
   readonly path: readonly (number | string)[];
   readonly change: "added" | "changed" | "removed";
 }
+
+export interface XrEdit extends FieldEdit {
+  readonly source: "file" | "xrd";
+  /** Whether the file omits a field, and nothing shows whether the XRD has a default for it. */
+  readonly mayBeDefault?: boolean;
+}
+
+/** Starts a message about a moved XR. */
+export const MOVE_TEXT = "its file or its XRD moves it to";
 
 export interface PipelineStep extends Step {
   readonly route: Route;

@@ -45,6 +45,8 @@ export interface Sample {
   readonly heldReason?: string | undefined;
   /** Whether only the new Composition's labels match its revision selector. */
   readonly isPromoted?: boolean;
+  /** Whether it is the second sample of a changed XR, with the pipeline that it runs until a promotion. */
+  readonly isBeforePromotion?: boolean;
   /** Whether it is reported only if it does not fit its export, and otherwise as unaffected. */
   readonly isUntouched?: boolean;
   /** Undefined if only the request is known. */

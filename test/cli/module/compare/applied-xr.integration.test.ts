@@ -119,7 +119,7 @@ describe.skipIf(missingTool("go"))("the gate", () => {
       held: { compositionRevisionSelector: { matchLabels: { a: "stable" } } },
     },
   ])(
-    "passes another Composition's edit if kubectl or the XRD gave an XR $name",
+    "passes another Composition's edit if kubectl or the XRD gave an XR $name, unless Git may have removed that",
     async ({ held }) => {
       const files = (...resources) =>
         listOf([
@@ -135,9 +135,9 @@ describe.skipIf(missingTool("go"))("the gate", () => {
       const fromGit = xr("a/shop", {}, { uid: undefined });
       write("git.yaml", fromGit);
 
-      for (const annotations of [
-        {},
-        { [LAST_APPLIED]: JSON.stringify(fromGit) },
+      for (const [annotations, code, text] of [
+        [{}, 2, "backup"],
+        [{ [LAST_APPLIED]: JSON.stringify(fromGit) }, 0, "cache"],
       ]) {
         const own = (name) => ({ ...REVISION, compositionRef: { name } });
         writeExport(
@@ -149,7 +149,7 @@ describe.skipIf(missingTool("go"))("the gate", () => {
           { name: "other", resources: ["db"], own: own("other") },
         );
 
-        expectReport(await compare(PULL_REQUEST), 0, "cache");
+        expectReport(await compare(PULL_REQUEST), code, text);
       }
     },
   );
@@ -222,9 +222,14 @@ it("an XR from Git keeps only the labels and annotations that Crossplane writes"
     annotations: { "crossplane.io/external-name": "old", note: "old" },
   });
 
-  const applied = appliedTo(stored, {
-    xr: parsed({ labels: { team: "b" } }),
-  }).xr;
+  const applied = appliedTo(
+    stored,
+    {
+      xr: parsed({ labels: { team: "b" } }),
+    },
+    null,
+    null,
+  ).xr;
 
   expect(Object.fromEntries(applied.labels)).toEqual({
     "crossplane.io/composite": "shop",

@@ -117,7 +117,7 @@ describe.skipIf(missingTool("go"))("module compare against the export", () => {
         );
       });
 
-      it("is inconclusive if an XR from Git leaves a resource of the export that it replaces behind", async () => {
+      it("fails if an XR from Git leaves a resource of the export that it replaces behind", async () => {
         const rule = { when: "spec.large", compose: "db", fields: OTHER_KIND };
         keepPipeline(moduleStep("db", [{ compose: "db" }, rule]));
         writeExport({ resources: ["db"] });
@@ -126,7 +126,11 @@ describe.skipIf(missingTool("go"))("module compare against the export", () => {
           return gateWith(xrdOf({ large: TEXT }), "--xrs git.yaml");
         };
 
-        expectReport(await gateWithXr({ large: "yes" }), 2, /"db" behind/u);
+        expectReport(
+          await gateWithXr({ large: "yes" }),
+          1,
+          /db .* left behind/u,
+        );
         expectReport(await gateWithXr({}), 0, /1 of 1 the same/u);
       });
 
@@ -512,23 +516,6 @@ describe.skipIf(missingTool("go"))("module compare against the export", () => {
       await compare(`${server.url} ${server.url} ${FILES} --xrd xrd.yaml`),
       0,
       /1 of 1 the same/u,
-    );
-  });
-
-  it("is inconclusive if the XRD enforces another Composition", async () => {
-    keepPipeline(moduleStep("db", composes("db")));
-    writeExport({
-      resources: ["db"],
-      own: { compositionRef: { name: "old" } },
-    });
-    const xrd = xrdOf();
-    xrd.spec.enforcedCompositionRef = { name: "buckets" };
-    write("xrd.yaml", xrd);
-
-    expectReport(
-      await gate(`${COMPOSITIONS} --xrd xrd.yaml`),
-      2,
-      /the XRD moves it to Composition buckets/u,
     );
   });
 

@@ -249,7 +249,9 @@ describe.skipIf(missingTool("go"))("the gate on an edited XRD", () => {
       );
 
       expectReport(result, 0, "1 of 1 the same");
-      expect(result.stdout + result.stderr).not.toContain("spec.owner");
+      expect(result.stdout + result.stderr).not.toMatch(
+        /(?<!its file sets )spec\.owner/u,
+      );
     });
   });
 

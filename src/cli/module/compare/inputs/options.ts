@@ -171,7 +171,7 @@ function addExportOptions(command: Command): void {
   command
     .option(
       "--xrs <paths...>",
-      "YAML files or directories of XRs, from kubectl get -o yaml; a later file replaces an XR of the same name",
+      "YAML files or directories of XRs, from kubectl get -o yaml; an XR or claim from Git replaces its export",
     )
     .option("--composition <file>", "YAML file or directory of Compositions")
     .option(

@@ -113,7 +113,7 @@ function completeSample(
   note: Print,
 ): Sample {
   const { pipelines } = pending;
-  const { inputs, startsWithComparedStep, steps, xrdEdits } = pipelines;
+  const { inputs, startsWithComparedStep, steps, xrEdits } = pipelines;
   const compared = mapSides(steps, ([first = NO_STEP]) =>
     startsWithComparedStep ? first : NO_STEP,
   );
@@ -122,7 +122,7 @@ function completeSample(
   const { context, desired } = run;
   // Both sides get one tag, because a module may derive a value from it.
   const newRequest =
-    pending.hasEditedStep || xrdEdits.length > 0
+    pending.hasEditedStep || xrEdits.length > 0
       ? {
           ...firstRequest(
             pending.hasEditedStep ? inputs.new : complete.new,

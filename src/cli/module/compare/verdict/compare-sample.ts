@@ -266,7 +266,7 @@ function reachesLaterSteps(
   if (finding.verdict === "unknown" && !isOnlyUnstable(finding)) return false;
   if (!isUnchanged(finding) || later.some(({ change }) => change !== null))
     return true;
-  if (pipelines.xrdEdits.length > 0) return true;
+  if (pipelines.xrEdits.length > 0 || pipelines.isMoved) return true;
   // A later step may read a field that Crossplane ignores.
   return differencesOf(round.old.response, round.new.response).some((one) =>
     isIgnored(one, round.observed, sample.style),

@@ -10,7 +10,6 @@ import type { Reconcile } from "../../../crossplane/reconcile.js";
 import { rejectionsOf } from "../../../crossplane/rejections.js";
 import { isDeleting } from "../../../crossplane/xr/deletion.js";
 import type { CompareContext } from "../context.js";
-import { heldNote } from "../inputs/xrs/unaffected.js";
 import { isUnpredictable, mayCompose } from "../known-functions.js";
 import { setsField } from "../patch-and-transform.js";
 import { hasRoute, type Pipelines } from "../pipelines.js";
@@ -18,6 +17,7 @@ import { type PipelineEnd, runLaterSteps } from "../run/pipeline-rounds.js";
 import type { Round, SkippedStep } from "../run/rounds.js";
 import { SIDES } from "../sides.js";
 import { serverOf } from "../versions.js";
+import { withHeldProblem } from "./changed-xr.js";
 import { effectOf } from "./effects.js";
 import { desiredStates, type Evaluation } from "./evaluation.js";
 import {
@@ -47,6 +47,9 @@ export async function checkExistingResources(
   const { pipelines } = sample;
   const omitted = omittedResources(round);
   if (omitted.length === 0) return finding;
+  // The export of a moved XR does not show that a step of these pipelines composes them.
+  if (pipelines?.isMoved && (finding.verdict === "unknown" || finding.doubt))
+    return finding;
   if (pipelines === undefined || pipelines.lacksInput)
     return noteOtherStep(finding, omitted);
 
@@ -86,8 +89,8 @@ export async function checkLeftBehind(
 ): Promise<Finding> {
   const { reconcile, sample } = evaluation;
   const { heldReason, isCreation, isPromoted, isSynced, pipelines } = sample;
-  if (pipelines === undefined || isCreation || !(isSynced || isPromoted))
-    return finding;
+  if (pipelines === undefined || isCreation) return finding;
+  if (!isSynced && !isPromoted && !pipelines.isMoved) return finding;
   const { effects = [] } = finding;
   const planned = new Set(
     effects.filter(isDestructive).map(({ name }) => name),
@@ -117,9 +120,10 @@ export async function checkLeftBehind(
     ),
   );
   if (heldReason !== undefined)
-    return withNotes(
+    return lost.reduce(
+      (checked, one) =>
+        withHeldProblem(checked, sample, heldReason, leftBehindText(one)),
       noted,
-      lost.map((one) => heldNote(heldReason, leftBehindText(one))),
     );
   const unaccepted = lost.find(({ name }) => !isAccepted(name));
   if (unaccepted === undefined)
@@ -213,17 +217,18 @@ function checkUnexplained(
   finding: Finding,
   names: readonly string[],
   { desired, failure }: Pick<PipelineEnd, "desired" | "failure">,
-  { reconcile, sample: { heldReason, isBroken } }: Evaluation,
+  { reconcile, sample }: Evaluation,
   { kinds }: CompareContext,
 ): Finding {
   if (names.length === 0) return finding;
+  const { heldReason, isBroken } = sample;
   const cause =
     failure === null
       ? "no later step does, so Crossplane would delete it: check that both versions get the pod's input, variables and files"
       : `the later steps fail here: ${failure}`;
   const problem = `${describe(names)}, and ${cause}`;
   if (heldReason !== undefined)
-    return withNotes(finding, [heldNote(heldReason, problem)]);
+    return withHeldProblem(finding, sample, heldReason, problem);
   const stopsBeforeDeletion = () =>
     failure !== null ||
     rejectionsOf(reconcile, create(StateSchema, desired), kinds).some(

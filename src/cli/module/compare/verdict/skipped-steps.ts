@@ -2,14 +2,18 @@
 import { quoted } from "../../../../common/errors.js";
 import { fieldList } from "../../../files/objects/fields.js";
 import { differencesOf } from "../diff/responses.js";
-import { xrdEditText } from "../inputs/xrs/definitions.js";
+import { xrEditText } from "../inputs/xrs/field-edits.js";
 import {
   isUnpredictable,
   mayUseXrField,
   onlySetsContext,
 } from "../known-functions.js";
-import { readsEnvironment, requiredNames } from "../patch-and-transform.js";
-import { hasRoute } from "../pipelines.js";
+import {
+  isPatchAndTransform,
+  readsEnvironment,
+  requiredNames,
+} from "../patch-and-transform.js";
+import { hasRoute, MOVE_TEXT } from "../pipelines.js";
 import type { SkippedStep } from "../run/rounds.js";
 import type { Evaluation } from "./evaluation.js";
 import {
@@ -53,16 +57,25 @@ export function checkSkippedSteps(
       isUnpredictable(step) ||
       (onlySetsContext(step) && following.some(hasRoute));
     const edits =
-      pipelines?.xrdEdits.filter((one) => mayUseXrField(step, one)) ?? [];
+      pipelines?.xrEdits.filter((one) => mayUseXrField(step, one)) ?? [];
     if (feedsChangedStep && !step.isSkipped)
       checked = unproven(
         checked,
         `the earlier step ${quoted(step.name)} was not run, because ${reason}`,
       );
+    else if (
+      pipelines?.isMoved &&
+      !step.isSkipped &&
+      (mayReact || isPatchAndTransform(step))
+    )
+      checked = withDoubt(
+        checked,
+        `${MOVE_TEXT} a pipeline whose step ${quoted(step.name)} was not run, because ${reason}. If it keeps the XR's resources, pass --skip-function`,
+      );
     else if (edits.length > 0 && !step.isSkipped)
       checked = withDoubt(
         checked,
-        `${xrdEditText(edits)}, which the step ${quoted(step.name)} may use, and it was not run, because ${reason}`,
+        `${xrEditText(edits)}, which the step ${quoted(step.name)} may use, and it was not run, because ${reason}. If it does not, pass --skip-function`,
       );
     else if (!hasFailure(round))
       checked = checkLaterStep(

@@ -7,7 +7,7 @@
  * - It is inconclusive if both sides lose a resource, or the responses do not otherwise predict what
  *   happens in the cluster. `unproven` records such a doubt. A failure or a loss that was found stands
  *   despite it, unless an edited step could not run.
- * - Otherwise it passes.
+ * - Otherwise it passes. `requireSafeReason` has the reasons for which an XR passes without a comparison.
  */
 import type { ExitCode } from "../../../common/exit-code.js";
 import {
@@ -16,12 +16,11 @@ import {
 } from "../../../files/requests/recorded-requests.js";
 import type { CompareContext } from "../context.js";
 import type { VerdictOptions } from "../inputs/options.js";
-import { xrdEditText } from "../inputs/xrs/definitions.js";
-import { heldNote } from "../inputs/xrs/unaffected.js";
 import { callsText } from "../run/obstacles.js";
 import type { Round } from "../run/rounds.js";
 import type { Sample } from "../samples.js";
 import { acceptLosses, isAccepted } from "./allow-delete.js";
+import { checkXrEdits, withHeldProblem } from "./changed-xr.js";
 import { checkDenials } from "./denials.js";
 import { withEffects } from "./effects.js";
 import type { Evaluation } from "./evaluation.js";
@@ -38,8 +37,6 @@ import {
   notCompared,
   secretsIn,
   unproven,
-  withDoubt,
-  withNotes,
 } from "./finding.js";
 import { checkRejections } from "./rejections.js";
 import { checkSkippedSteps } from "./skipped-steps.js";
@@ -71,7 +68,7 @@ export async function decide(
     compareContext,
   );
   finding = await checkLeftBehind(finding, evaluation, accepts, compareContext);
-  finding = checkXrdEdits(finding, sample);
+  finding = checkXrEdits(finding, sample);
 
   finding = acceptLosses(finding, allowDelete);
   if (options.allowGenerated) finding = acceptGenerated(finding);
@@ -137,21 +134,6 @@ export function inconclusiveReason(
   return null;
 }
 
-/** Names what the XRD changes. An older revision may still read a field that the new one does not. */
-function checkXrdEdits(
-  finding: Finding,
-  { heldReason, isCreation, pipelines }: Sample,
-): Finding {
-  const { xrdEdits = [] } = pipelines ?? {};
-  if (xrdEdits.length === 0 || isCreation) return finding;
-  const text = xrdEditText(xrdEdits);
-  if (heldReason === undefined) return withNotes(finding, [text]);
-  const doubt = `${text}, and the XR's own revision was not run: it ${heldReason}`;
-  return xrdEdits.some(({ change }) => change === "removed")
-    ? withDoubt(finding, doubt)
-    : withNotes(finding, [doubt]);
-}
-
 /** The request lacks data that the modules may read. */
 function checkMissingData(
   finding: Finding,
@@ -167,15 +149,16 @@ function checkMissingData(
 }
 
 /** If both sides fail for an XR that is Synced, they lack something that the cluster has. */
-function checkSharedFailure(
-  finding: Finding,
-  { heldReason, isSynced }: Sample,
-): Finding {
+function checkSharedFailure(finding: Finding, sample: Sample): Finding {
+  const { heldReason, isSynced } = sample;
   if (!isSynced || !failsWithBoth(finding)) return finding;
   if (heldReason !== undefined)
-    return withNotes(finding, [
-      heldNote(heldReason, "both versions fail for it"),
-    ]);
+    return withHeldProblem(
+      finding,
+      sample,
+      heldReason,
+      "both versions fail for it",
+    );
   return unproven(
     finding,
     `the XR is Synced in the cluster, and both versions fail here: ${finding.failure ?? ""}`,

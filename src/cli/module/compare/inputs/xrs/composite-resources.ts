@@ -141,9 +141,9 @@ export async function compositionSamples(
     exported,
     options,
   )) {
-    const reason = missingXrOfClaim(found.xr, names, types);
+    const reason = missingXrOfClaim(replaced ?? found.xr, names, types);
     const ownFiles = { ...files, definition: definitionOf(found.xr) };
-    const results: SampleResult[] =
+    const results: readonly SampleResult[] =
       reason === null
         ? await samplesOf(name, found, replaced, { ...shared, files: ownFiles })
         : [{ kind: "unusable", reason }];

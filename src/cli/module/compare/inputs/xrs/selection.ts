@@ -5,15 +5,14 @@ import type {
 } from "../../../../files/objects/kubernetes-object.js";
 import type { KindOptions } from "../../../../pipeline/known-kinds.js";
 import type { PipelineOptions } from "../../../../pipeline/pipeline-options.js";
-import type { ExportedXr } from "../../../../pipeline/read-xr.js";
 import type { RequestFiles } from "../../../../pipeline/request-files.js";
-import type { FieldEdit } from "../../pipelines.js";
 import type {
   PendingSample,
   SampleChoice,
   StoppedXr,
   Unusable,
 } from "../../samples.js";
+import type { ChangedXr } from "./changed-xr.js";
 import type { CompositionFiles } from "./composition-files.js";
 import type { CheckPinned } from "./pinned-module.js";
 import type { Routing } from "./routes.js";
@@ -47,15 +46,8 @@ export interface Shared extends CompositionFiles, Routing {
 }
 
 /** An XR with its old Composition. */
-export interface Subject {
+export interface Subject extends ChangedXr {
   readonly name: string;
-  /** With the defaults and pruning of its XRD. */
-  readonly found: ExportedXr;
-  /** The XR of the old side, if there are `xrdEdits`. */
-  readonly exported: ExportedXr;
-  readonly xrdEdits: readonly FieldEdit[];
-  /** Whether its copy from Git selects another revision or Composition than its export. */
-  readonly isMoved: boolean;
   readonly composition: KubernetesObject;
 }
 

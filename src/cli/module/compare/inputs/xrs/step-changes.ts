@@ -21,7 +21,7 @@ export type SplitPipelines = Pick<
 >;
 
 /** What a release changes for one XR. */
-export interface Release extends Pick<Pipelines, "xrdEdits"> {
+export interface Release extends Pick<Pipelines, "isMoved" | "xrEdits"> {
   /** The whole pipelines. */
   readonly steps: Both<readonly PipelineStep[]>;
   readonly isPromoted: boolean;
@@ -67,13 +67,14 @@ export function splitPipelines(
 
 /** Returns null if there is nothing to compare. */
 function countSharedSteps({
+  isMoved,
   isPromoted,
   steps,
-  xrdEdits,
+  xrEdits,
 }: Release): number | null {
   const changed = firstDifference(steps);
-  if (xrdEdits.length > 0) {
-    // The sides get different XRs, so they share no step that runs.
+  if (xrEdits.length > 0 || isMoved) {
+    // The XR changes, so no step that runs is known to work for it.
     const firstRun = firstIndex(steps.old, hasRoute) ?? 0;
     return Math.min(changed ?? firstRun, firstRun);
   }

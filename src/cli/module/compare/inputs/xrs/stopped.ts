@@ -1,16 +1,13 @@
 /** Finds the XRs from a cluster that their XRD stops, whatever their pipelines return. */
 import { listed } from "../../../../../common/errors.js";
-import { createDiagnostics } from "../../../../common/diagnostics.js";
 import { hasTrueCondition } from "../../../../crossplane/observed.js";
-import {
-  applyDefinition,
-  storedXrErrors,
-} from "../../../../crossplane/xr/definition.js";
+import { storedXrErrors } from "../../../../crossplane/xr/definition.js";
 import type { FoundXr } from "../../../../crossplane/xr/own-fields.js";
 import { idleState } from "../../../../crossplane/xr/stored-xr.js";
 import type { WriteError } from "../../../../crossplane/xr/write-errors.js";
 import type { KubernetesObject } from "../../../../files/objects/kubernetes-object.js";
 import type { Exemption, StoppedXr } from "../../samples.js";
+import { quietlyDefined } from "./changed-xr.js";
 import type { SampleResult } from "./selection.js";
 import { findHold } from "./unaffected.js";
 
@@ -25,13 +22,7 @@ export function checkStoredXr(
 ): SampleResult[] {
   if (definition === null) return [];
   if (replaced !== undefined) {
-    const silent = createDiagnostics(() => undefined);
-    const xr = applyDefinition(
-      replaced,
-      definition,
-      found.xr.namespace,
-      silent,
-    );
+    const { xr } = quietlyDefined({ ...found, xr: replaced }, definition);
     // These errors also fail the server-side apply of the corrected XR. That apply repairs the others.
     const errors = storedXrErrors(xr, definition).filter(
       ({ isImmediate }) => isImmediate,

@@ -1,6 +1,4 @@
 /** Finds the XRs that a Composition change does not affect. */
-import { isDeepStrictEqual } from "node:util";
-
 import type { JsonObject } from "@bufbuild/protobuf";
 
 import { printable } from "../../../../../common/errors.js";
@@ -62,33 +60,11 @@ export function findHold(
   return { cause: "selector", reason };
 }
 
-/** What an XR leaves when its copy from Git is applied. Leaving a Composition also leaves its revision. */
-export type Move = "composition" | "revision" | null;
-
-export function moveOf(stored: KubernetesObject, applied: FoundXr): Move {
-  if (idleState(applied.xr.object, null, applied) !== null) return null;
-  const before = ownFieldsOf(stored.object);
-  const after = ownFieldsOf(applied.xr.object, applied);
-  const differs = (field: string) =>
-    !isDeepStrictEqual(before[field], after[field]);
-  // Crossplane follows a Manual XR's revision, whatever else the XR selects.
-  const isPinned = (fields: JsonObject) =>
-    fields["compositionUpdatePolicy"] === "Manual" &&
-    "compositionRevisionRef" in fields;
-  if (isPinned(after) && !differs("compositionRevisionRef")) return null;
-  if ("compositionRef" in before && differs("compositionRef"))
-    return "composition";
-  return isPinned(before) ||
-    isPinned(after) ||
-    differs("compositionRevisionSelector")
-    ? "revision"
-    : null;
-}
-
 /** Whether an XR's state in the cluster counts as the result of its Composition's current revision. */
 export type IsCurrent = (
   found: FoundXr,
   composition: KubernetesObject,
+  needsEvidence: boolean,
 ) => boolean;
 
 /**
@@ -97,12 +73,12 @@ export type IsCurrent = (
  */
 export function createRevisionCheck(exported: readonly FoundXr[]): IsCurrent {
   const byComposition = new Map<KubernetesObject, ReadonlySet<string>>();
-  return (found, composition) => {
+  return (found, composition, needsEvidence) => {
     const current =
       byComposition.get(composition) ?? currentRevisions(exported, composition);
     byComposition.set(composition, current);
     const { object } = found.xr;
-    return current.size > 0
+    return current.size > 0 || needsEvidence
       ? current.has(revisionOf(object, found))
       : ownFieldsOf(object, found)["compositionUpdatePolicy"] !== "Manual";
   };

@@ -29,6 +29,7 @@ import type { ExportedXr } from "../../../../pipeline/read-xr.js";
 import type { RequestFiles } from "../../../../pipeline/request-files.js";
 import { EMPTY_EXPORT } from "../unread-inputs.js";
 import type { DefinitionOf } from "./definitions.js";
+import { createExportMatcher } from "./match-export.js";
 
 export interface NamedXr {
   /** The XR's name in the format that recordings use. */
@@ -43,7 +44,11 @@ export interface NamedXr {
 const CROSSPLANE_API =
   /^(?:apiextensions|ops|pkg|meta\.pkg|protection|secrets)\.crossplane\.io\//u;
 
-/** Returns the XRs sorted by name. If a name occurs twice, the later XR takes precedence. */
+/**
+ * Returns the XRs sorted by name. An XR or a claim from Git replaces its export. Otherwise, if a name
+ * occurs twice, the later XR takes precedence.
+ * @throws FileError
+ */
 export async function readXrs(
   locations: readonly string[],
   wanted: Wanted,
@@ -54,9 +59,14 @@ export async function readXrs(
     if (text === "") search.onUnread?.(file, EMPTY_EXPORT);
     return parseObjects(text, file).map((xr) => ({ file, xr }));
   });
+  const { exported = [], fromGit = [] } = Object.groupBy(
+    xrs.filter(({ xr }) => !CROSSPLANE_API.test(xr.apiVersion)),
+    ({ xr }) => (storedUid(xr.object) === "" ? "fromGit" : "exported"),
+  );
+  const asExported = createExportMatcher(exported.map(({ xr }) => xr));
+  const applied = fromGit.map(({ file, xr }) => ({ file, xr: asExported(xr) }));
   const found = new Map<string, NamedXr>();
-  for (const { file, xr } of xrs) {
-    if (CROSSPLANE_API.test(xr.apiVersion)) continue;
+  for (const { file, xr } of [...exported, ...applied]) {
     const name = logXrOf(xr.kind, xr.namespace, xr.name) ?? "";
     const key = `${xr.apiVersion} ${name}`;
     const replaced = replacedExport(found.get(key), xr);
@@ -75,7 +85,8 @@ function replacedExport(
   const versionOf = ({ object }: KubernetesObject) =>
     valueAt(object, ["metadata", "resourceVersion"]);
   const isNewer =
-    storedUid(later.object) !== "" && versionOf(later) !== versionOf(stored);
+    storedUid(later.object) !== "" &&
+    ![undefined, versionOf(stored)].includes(versionOf(later));
   return isNewer ? undefined : stored;
 }
 
@@ -99,10 +110,12 @@ export function withObjects(
     if (isWanted || !copies.has(identityOf(object)))
       copies.set(identityOf(object), one);
   }
-  const xrs = [...copies.values()].map((one) => ({
-    ...one,
-    ...styleOf(one.xr.object, definitionOf(one.xr)),
-  }));
+  // Only its export has the references of an XR from Git.
+  const xrs = [...copies.values()].map((one) => {
+    const isFromGit = storedUid(one.xr.object) === "";
+    const xr = (isFromGit ? one.replaced : undefined) ?? one.xr;
+    return { named: one, xr, ...styleOf(xr.object, definitionOf(xr)) };
+  });
   const { assigned, ignored } = assignObjects(xrs, files.observed ?? [], note);
   const isUnrelated = xrs.every(
     (one) => storedReferences(one) === null && assigned.get(one)?.length === 0,
@@ -112,7 +125,12 @@ export function withObjects(
       "file-invalid",
       `expected composed resources of the XRs in --xrs, got only ${listed(ignored, 3)}: check their metadata.ownerReferences`,
     );
-  return xrs.map((one) => ({ ...one, assigned: assigned.get(one) ?? [] }));
+  return xrs.map((one) => ({
+    ...one.named,
+    isLegacy: one.isLegacy,
+    mayBeLegacy: one.mayBeLegacy,
+    assigned: assigned.get(one) ?? [],
+  }));
 }
 
 /**

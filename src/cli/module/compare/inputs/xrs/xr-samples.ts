@@ -1,5 +1,10 @@
 /** Decides whether an exported XR is compared, and with which pipelines. */
+import { isDeepStrictEqual } from "node:util";
+
+import type { JsonObject } from "@bufbuild/protobuf";
+
 import { escaped, quoted } from "../../../../../common/errors.js";
+import { createDiagnostics } from "../../../../common/diagnostics.js";
 import {
   describeType,
   isSameKind,
@@ -7,7 +12,10 @@ import {
 } from "../../../../crossplane/kinds.js";
 import { versionGap } from "../../../../crossplane/observed.js";
 import { candidateOf } from "../../../../crossplane/selection.js";
+import { storedSchema } from "../../../../crossplane/xr/definition.js";
 import { isDeleting } from "../../../../crossplane/xr/deletion.js";
+import { PAUSED_ANNOTATION } from "../../../../crossplane/xr/stored-xr.js";
+import { objectOrEmpty, without } from "../../../../files/objects/fields.js";
 import {
   type KubernetesObject,
   namesOf,
@@ -18,19 +26,21 @@ import {
   serves,
 } from "../../../../pipeline/composition.js";
 import { hasCelRules } from "../../../../pipeline/known-kinds.js";
-import {
-  type ExportedXr,
-  withDefinition,
-} from "../../../../pipeline/read-xr.js";
-import type { PipelineStep } from "../../pipelines.js";
+import type { ExportedXr } from "../../../../pipeline/read-xr.js";
+import type { RequestFiles } from "../../../../pipeline/request-files.js";
+import { MOVE_TEXT, type PipelineStep } from "../../pipelines.js";
 import { comparesCompositions, isModule, serverOf } from "../../versions.js";
-import { appliedTo, editsSelection } from "./applied-xr.js";
-import { editedCopies, stepsOf } from "./composition-files.js";
-import { xrdEditsOf } from "./definitions.js";
+import { type ChangedXr, changedXr, isChanged } from "./changed-xr.js";
+import {
+  editedCopies,
+  isSameComposition,
+  stepsOf,
+} from "./composition-files.js";
 import { editProblem } from "./edited-step.js";
 import { findStep } from "./find-step.js";
-import { pendingSamples } from "./pending-samples.js";
+import { pendingSamples, type PlannedXr } from "./pending-samples.js";
 import { callsServer, routeSteps } from "./routes.js";
+import { requireSafeReason } from "./safe-reasons.js";
 import {
   isSelected,
   type SampleResult,
@@ -38,13 +48,11 @@ import {
   type Subject,
 } from "./selection.js";
 import { checkStoredXr } from "./stopped.js";
-import { findHold, type Hold, type Move, moveOf } from "./unaffected.js";
+import { findHold, type Hold } from "./unaffected.js";
 import { untouchedSamples } from "./untouched.js";
 
-const MOVED_TO_UNKNOWN_COMPOSITION =
-  "its file moves it to a Composition that is not among the inputs: pass that Composition too";
-const MOVED_TO_UNKNOWN_REVISION =
-  "its file moves it to a revision that is not among the inputs: check it with render and that revision's Composition, and omit the file from --xrs";
+const OTHER_COMPOSITION: SampleResult = { kind: "other-composition" };
+const MOVED_TO_UNKNOWN_REVISION = `${MOVE_TEXT} a revision that is not among the inputs: check it with render and that revision's Composition, and omit the file from --xrs`;
 
 /**
  * Returns one result for each compared step of the XR, or for its whole pipeline.
@@ -55,16 +63,18 @@ export async function samplesOf(
   given: ExportedXr,
   replaced: KubernetesObject | undefined,
   shared: Shared,
-): Promise<SampleResult[]> {
+): Promise<readonly SampleResult[]> {
   const { files, options, types } = shared;
+  // A switch from a server changes neither an XR nor an XRD.
+  const mayChangeXr = serverOf(shared.compareContext.versions) === undefined;
   if (!types.some((type) => isSameKind({ ...type }, given.xr.object)))
-    return [{ kind: "other-composition" }];
+    return mayChangeXr
+      ? otherKindResults(given, replaced, files)
+      : [OTHER_COMPOSITION];
   const type = describeType(given.xr);
-  // A switch from a server changes no XRD.
-  const mayEditXrd = serverOf(shared.compareContext.versions) === undefined;
   if (options.xrd !== undefined && files.definition === null) {
     const { object } = replaced ?? given.xr;
-    if (mayEditXrd && storedUid(object) !== "" && !isDeleting(object))
+    if (mayChangeXr && storedUid(object) !== "" && !isDeleting(object))
       return [
         unusable(
           `--xrd does not define ${type}, and deleting an XRD deletes all its XRs: pass that XRD too, or delete the XRs first`,
@@ -74,48 +84,62 @@ export async function samplesOf(
       `--xrd does not define ${type}, so those XRs got no defaults, pruning or validation`,
     );
   }
-  if (mayEditXrd && hasCelRules(files.definition?.object["spec"]))
+  const changed = changedXr(given, replaced, files);
+  const { found } = changed;
+  if (!mayChangeXr)
+    return await compositionResults(
+      name,
+      { exported: found, found, xrEdits: [], move: null },
+      shared,
+    );
+  if (hasCelRules(files.definition?.object["spec"]))
     shared.note(
       `the CEL rules in the XRD of ${type} were not evaluated: check that the existing XRs satisfy a new or changed rule`,
     );
-  // The XRD can default or enforce the Composition, so apply the XRD before choosing one.
-  const isFromGit = replaced !== undefined && storedUid(given.xr.object) === "";
-  const found = withDefinition(
-    isFromGit ? appliedTo(replaced, given) : given,
-    files,
-  );
-  // An XR from Git lacks the deployed XRD's defaults, so both sides get those of the given XRD.
-  const exported = isFromGit ? found : given;
-  const move =
-    isFromGit && mayEditXrd && editsSelection(replaced, given.xr)
-      ? moveOf(replaced, found)
-      : null;
   return [
-    ...(mayEditXrd ? checkStoredXr(found, replaced, files.definition) : []),
-    ...(await compositionResults(name, exported, found, move, shared)),
+    ...checkStoredXr(found, replaced, files.definition),
+    ...requireSafeReason(
+      await compositionResults(name, changed, shared),
+      changed,
+    ),
   ];
 }
 
-/** @param found `given` with the defaults and pruning of its XRD */
+/** No Composition is for the object's kind, so only a change of it is reported. */
+function otherKindResults(
+  given: ExportedXr,
+  replaced: KubernetesObject | undefined,
+  files: RequestFiles,
+): readonly SampleResult[] {
+  if (storedUid((replaced ?? given.xr).object) === "")
+    return [OTHER_COMPOSITION];
+  const isDefined =
+    files.definition !== null &&
+    storedSchema(given.xr, files.definition) !== null;
+  const definition = isDefined ? files.definition : null;
+  const pool = {
+    ...files.pool,
+    diagnostics: createDiagnostics(() => undefined),
+  };
+  return requireSafeReason(
+    [OTHER_COMPOSITION],
+    changedXr(given, replaced, { ...files, definition, pool }),
+  );
+}
+
 async function compositionResults(
   name: string,
-  given: ExportedXr,
-  found: ExportedXr,
-  move: Move,
+  changed: ChangedXr,
   shared: Shared,
 ): Promise<SampleResult[]> {
-  const { compareContext, newCompositions, options } = shared;
+  const { newCompositions, options } = shared;
+  const { found, move } = changed;
   // The pull request may also add the Composition that it moves the XR to.
   const compositions = [
     shared.compositions,
     move === "composition" ? (newCompositions ?? []) : [],
   ].find((candidates) => candidates.some((one) => serves(one, found)));
-  if (compositions === undefined)
-    return [
-      move === "composition"
-        ? unusable(MOVED_TO_UNKNOWN_COMPOSITION)
-        : { kind: "other-composition" },
-    ];
+  if (compositions === undefined) return [OTHER_COMPOSITION];
   const composition = chooseComposition(
     compositions,
     options.composition,
@@ -125,78 +149,127 @@ async function compositionResults(
   if (apiVersion !== found.xr.apiVersion)
     return [unusable(versionGap(found.xr, apiVersion).message)];
 
-  // A switch from a server changes no XRD, so both of its sides get the same XR.
-  const exported = serverOf(compareContext.versions) ? found : given;
-  if (storedUid(exported.xr.object) !== "" && !serves(composition, exported))
-    return [unusable(`the XRD moves it to ${namesOf([composition])}`)];
-  const xrdEdits = xrdEditsOf(exported, found);
-  const isMoved = move !== null;
-  const subject = { name, found, composition, exported, xrdEdits, isMoved };
-  if (isMoved && !hasGivenRevision(subject, shared))
+  if (
+    move !== null &&
+    !hasGivenRevision({ ...changed, name, composition }, shared)
+  )
     return [unusable(MOVED_TO_UNKNOWN_REVISION)];
-  if (isMoved)
-    shared.note(
-      "the files of some XRs move them to another revision or Composition, so that pipeline was checked against their export",
-    );
-  const isReached = xrdEdits.length > 0 || isMoved || isSelected(options);
+  const subject = {
+    ...inComposition(changed, composition, shared),
+    name,
+    composition,
+  };
+  const isReached = isChanged(subject) || isSelected(options);
   return shared.untouched.has(composition) && !isReached
     ? await untouchedSamples(shared, (own) => pipelineSamples(subject, own))
     : await pipelineSamples(subject, shared);
+}
+
+/** Adapts the change to the Composition that the XR selects. */
+function inComposition(
+  changed: ChangedXr,
+  composition: KubernetesObject,
+  { compareContext, isCurrent, newCompositions }: Shared,
+): ChangedXr {
+  const { exported, move, withoutRecord } = changed;
+  // It selects the pipeline that has produced its export.
+  if (move === "revision" && isCurrent(exported, composition, true))
+    return { ...changed, move: null };
+  // A moved XR has never run the old side, so only its resources are compared with the export.
+  if (move !== null) return { ...changed, xrEdits: [] };
+  const isReleased =
+    !comparesCompositions(compareContext.versions) ||
+    editedCopies(composition, newCompositions ?? []).some(
+      (copy) => !isSameComposition(composition, copy),
+    );
+  // Nothing seems to change, so the comparison can check that the XR needs no field that its file lacks.
+  return withoutRecord && !isChanged(changed) && !isReleased
+    ? { ...changed, found: withoutRecord }
+    : changed;
 }
 
 async function pipelineSamples(
   subject: Subject,
   shared: Shared,
 ): Promise<SampleResult[]> {
-  const { composition, found, isMoved, xrdEdits } = subject;
+  const { composition, found, move } = subject;
   const old = routeSteps(
     readPipeline(composition, found, shared.files),
     shared,
   );
   const compared = await findComparedSteps(old, subject, shared);
   if (!Array.isArray(compared)) return [compared];
-  const { hold, isPromoted } = holdOf(subject, compared, shared);
+  const { hold, isPromoted, staysBehind } = holdOf(subject, compared, shared);
   const heldReason =
-    hold === null || shared.isCurrent(found, composition)
+    hold === null || shared.isCurrent(found, composition, isChanged(subject))
       ? undefined
       : hold.reason;
-  const planned = { ...subject, heldReason, isPromoted };
-  if (hold !== null && !isComparedDespite(hold, compared, shared)) {
-    if ((xrdEdits.length === 0 && !isMoved) || hold.cause === "idle")
-      return [{ kind: "unaffected", reason: hold.reason }];
-    // An edit of the XRD or of the XR itself reaches the XR, although that of the pipeline does not.
-    const { old: version } = shared.compareContext.versions;
-    const kept = old.map((step) =>
-      compared.includes(step) && isModule(version)
-        ? { ...step, module: version }
-        : step,
-    );
-    return await pendingSamples(
-      { ...planned, steps: { old: kept, new: kept } },
-      [],
-      shared,
-    );
-  }
+  const planned = {
+    ...subject,
+    heldReason,
+    isMoved: move !== null,
+    isPromoted,
+  };
+  if (hold !== null && !isComparedDespite(hold, compared, shared))
+    return isChanged(subject) && hold.cause !== "idle"
+      ? await deployedSamples(planned, old, compared, shared)
+      : [{ kind: "unaffected", reason: hold.reason }];
+
   const next = newPipeline(old, compared, subject, shared);
   if (typeof next === "string") return [unusable(`--new-composition: ${next}`)];
   noteOtherSteps(old, compared, shared);
-  return await pendingSamples(
+  const results = await pendingSamples(
     { ...planned, steps: { old, new: next } },
     compared,
     shared,
   );
+  const isReleased = compared.length > 0 || !isDeepStrictEqual(old, next);
+  if (!isChanged(subject) || !staysBehind || !isReleased) return results;
+  // The release is compared for a later promotion, and may hide what the edit does until then.
+  const meanwhile = await deployedSamples(planned, old, compared, shared);
+  return [...results, ...meanwhile.flatMap(asBeforePromotion)];
+}
+
+/** An edit of the XR or its XRD reaches an XR that a release does not, so both sides run the deployed pipeline. */
+function deployedSamples(
+  planned: Omit<PlannedXr, "steps">,
+  deployed: readonly PipelineStep[],
+  compared: readonly PipelineStep[],
+  shared: Shared,
+): Promise<SampleResult[]> {
+  const { old: version } = shared.compareContext.versions;
+  const steps = deployed.map((step) =>
+    compared.includes(step) && isModule(version)
+      ? { ...step, module: version }
+      : step,
+  );
+  return pendingSamples(
+    { ...planned, steps: { old: steps, new: steps } },
+    [],
+    shared,
+  );
+}
+
+/** Marks an XR's second sample, and omits a second creation. */
+function asBeforePromotion(result: SampleResult): SampleResult[] {
+  if (result.kind !== "sample") return [result];
+  const { sample } = result;
+  return sample.isCreation
+    ? []
+    : [{ ...result, sample: { ...sample, isBeforePromotion: true } }];
 }
 
 function unusable(reason: string): SampleResult {
   return { kind: "unusable", reason };
 }
 
-/** Returns the steps that run `<old>`, which are none if no version is given, or why the XR is not compared. */
+/** Returns the steps that run `<old>`, which are none if only the pipelines or the XRs differ, or why the XR is not compared. */
 async function findComparedSteps(
   pipeline: readonly PipelineStep[],
-  { composition, found }: Subject,
+  subject: Subject,
   shared: Shared,
 ): Promise<PipelineStep[] | SampleResult> {
+  const { composition, found } = subject;
   const { compareContext, options, serverFunction } = shared;
   if (comparesCompositions(compareContext.versions)) return [];
   if (serverFunction !== null) {
@@ -207,7 +280,8 @@ async function findComparedSteps(
     return steps.length > 0 ? steps : { kind: "other-module" };
   }
   const step = await findStep(pipeline, found.xr, options, compareContext);
-  if (step === "none") return { kind: "other-module" };
+  if (step === "none")
+    return isChanged(subject) ? [] : { kind: "other-module" };
   if (step !== "unknown") return [step];
   return unusable(
     `cannot tell which step of ${namesOf([composition])} runs ${escaped(compareContext.versions.old.name, 1_000)}: select one with --step or --module`,
@@ -216,28 +290,46 @@ async function findComparedSteps(
 
 /** An XR is held back only if both Compositions hold it back, because a promotion changes a label. */
 function holdOf(
-  { composition, found }: Subject,
+  subject: Subject,
   compared: readonly PipelineStep[],
   shared: Shared,
-): { hold: Hold | null; isPromoted: boolean } {
+): {
+  hold: Hold | null;
+  isPromoted: boolean;
+  /** Whether it does not select the revision of the new Composition. */
+  staysBehind: boolean;
+} {
+  const { composition, found } = subject;
   const step = compared.find((one) => !callsServer(one, shared));
+  // A change of a paused XR takes effect when it is resumed, which need not pass the gate.
+  const object = isChanged(subject) ? resumed(found.xr) : found.xr.object;
   const holdBy = (one: KubernetesObject) =>
-    findHold(found.xr.object, step?.input ?? {}, one, found);
+    findHold(object, step?.input ?? {}, one, found);
   const hold = holdBy(composition);
-  const isPromoted =
-    hold?.cause === "selector" &&
-    editedCopies(composition, shared.newCompositions ?? []).some(
-      (copy) => holdBy(copy) === null,
-    );
-  return { hold: isPromoted ? null : hold, isPromoted };
+  const [edited = composition] = editedCopies(
+    composition,
+    shared.newCompositions ?? [],
+  );
+  const staysBehind = holdBy(edited) !== null;
+  const isPromoted = hold?.cause === "selector" && !staysBehind;
+  return { hold: isPromoted ? null : hold, isPromoted, staysBehind };
+}
+
+function resumed({ annotations, object }: KubernetesObject): JsonObject {
+  const others = without(Object.fromEntries(annotations), PAUSED_ANNOTATION);
+  const metadata = {
+    ...objectOrEmpty(object["metadata"]),
+    annotations: others,
+  };
+  return { ...object, metadata };
 }
 
 /** Whether the XR selects the revision of the given Composition, or that of its edited copy. */
 function hasGivenRevision(subject: Subject, shared: Shared): boolean {
   const { hold } = holdOf(subject, [], shared);
-  if (hold === null) return true;
+  if (hold === null || hold.cause === "idle") return true;
   const { composition, found } = subject;
-  return hold.cause === "manual" && shared.isCurrent(found, composition);
+  return hold.cause === "manual" && shared.isCurrent(found, composition, true);
 }
 
 function isComparedDespite(
