@@ -45,6 +45,9 @@ const FIFTY_RESOURCES: Load = { concurrency: 16, roundCalls: 200 };
 const SMALL_CALLS: Load = { concurrency: 64, roundCalls: 1_000 };
 /** Leaves room for the noise between two runs of one build. */
 const MAX_CPU_RATIO = 1.05;
+const LABELS = "a tenant's labels";
+/** Builds up to `b0a27f27` did not compare a labelled resource with the earlier step's. */
+const MAX_LABELS_CPU_RATIO = 1.25;
 
 /**
  * The CPU time and the throughput of ordinary calls, compared with `BASELINE_PROGRAM`. Without that, it
@@ -70,7 +73,7 @@ export const baseline: Case = {
       },
       "a tenant's named permit": tenantStep(registry),
       "a tenant's 50 required resources": withRequired(tenantStep(registry)),
-      "a tenant's labels": {
+      [LABELS]: {
         ...tenantStep(labeller),
         compositionPolicy: ONLY_PULL,
         desired: realisticStates(50).desired,
@@ -181,7 +184,7 @@ async function compare(
       perCallUs,
       formatUs,
       against,
-      MAX_CPU_RATIO,
+      subject.endsWith(LABELS) ? MAX_LABELS_CPU_RATIO : MAX_CPU_RATIO,
     ),
     ratioRow(
       `${subject}: throughput, ${load.concurrency} concurrent`,

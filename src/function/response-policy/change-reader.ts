@@ -6,13 +6,10 @@ import type {
 } from "../../admission/index.js";
 import { QuickCompare } from "../protobuf/quick-compare.js";
 import { decodePart, type Part } from "../protobuf/same-struct.js";
-import { findValue } from "../protobuf/struct-path.js";
-import { stringAt } from "../state/object-header.js";
+import { secretReferenceOf } from "../state/object-header.js";
 import { bodyOf } from "../state/resource.js";
 import type { State } from "../state/state.js";
 import { editedField, sameExceptLabels } from "./edits.js";
-
-const SECRET_REFERENCE = ["spec", "writeConnectionSecretToRef"];
 
 /** @param inResponse runs a read, and attributes its parse error to the module's response */
 export function createChangeReader(
@@ -77,17 +74,4 @@ function newSecretNamespace(old: Part | undefined, now: Part): string | null {
     earlier?.name === reference.name &&
     earlier.namespace === reference.namespace;
   return isUnchanged ? null : reference.namespace;
-}
-
-/** Returns null only if the field is absent, so that an incomplete reference is checked too. */
-function secretReferenceOf(
-  resource: Part,
-): Record<"name" | "namespace", string> | null {
-  const { bytes, pieces } = bodyOf(resource);
-  if (findValue(bytes, pieces, SECRET_REFERENCE).kind === "missing")
-    return null;
-  return {
-    name: stringAt(resource, ...SECRET_REFERENCE, "name"),
-    namespace: stringAt(resource, ...SECRET_REFERENCE, "namespace"),
-  };
 }

@@ -113,6 +113,36 @@ export function metadataOf({ bytes, pieces }: Part): Part | null {
   return content.kind === "struct" ? { bytes, pieces: content.pieces } : null;
 }
 
+/**
+ * Reads `spec.writeConnectionSecretToRef`. Returns null only if the field is absent.
+ * @throws FunctionError wire-malformed
+ */
+export function secretReferenceOf(
+  resource: Part,
+): Pick<ObjectHeader, "name" | "namespace"> | null {
+  const { bytes, pieces } = bodyOf(resource);
+  const body = pieces.length === 1 ? pieces[0] : undefined;
+  const { name, namespace, reference, spec } = referenceFields;
+  if (
+    body !== undefined &&
+    scan(bytes, body.start, body.end, [spec]) &&
+    scan(bytes, spec.start, spec.end, [reference]) &&
+    scan(bytes, reference.start, reference.end, [name, namespace])
+  )
+    return reference.end === 0
+      ? null
+      : {
+          name: decodeKey(bytes, name),
+          namespace: decodeKey(bytes, namespace),
+        };
+  const path = ["spec", "writeConnectionSecretToRef"];
+  if (findValue(bytes, pieces, path).kind === "missing") return null;
+  return {
+    name: stringAt(resource, ...path, "name"),
+    namespace: stringAt(resource, ...path, "namespace"),
+  };
+}
+
 /** A Struct key, and the range where {@link scan} last found its value. */
 class Field {
   readonly key: Uint8Array;
@@ -140,6 +170,12 @@ class Field {
 }
 
 const metadataField = new Field("metadata", tag.struct);
+const referenceFields = {
+  spec: new Field("spec", tag.struct),
+  reference: new Field("writeConnectionSecretToRef", tag.struct),
+  name: new Field("name", tag.string),
+  namespace: new Field("namespace", tag.string),
+};
 
 /**
  * Locates `fields` in a Struct. Returns false if an entry or a wanted value has a non-standard
