@@ -2,19 +2,12 @@
 import { beforeAll, describe, expect, it, onTestFinished, vi } from "vitest";
 
 import { codeBlock } from "../support/code-blocks.js";
-import { run } from "./command.js";
 import { API_VERSION, define } from "./definitions.js";
 import { hookStepWithoutProfile } from "./hook-step.js";
-import {
-  create,
-  createNamespace,
-  kubectl,
-  kubectlEnv,
-  labelled,
-  list,
-} from "./kubectl.js";
+import { create, createNamespace, kubectl, labelled, list } from "./kubectl.js";
 import { publishModules, stepOf } from "./modules.js";
 import { Tenant } from "./tenant.js";
+import { runUpgradeQuery } from "./upgrade-page.js";
 
 /** Another team's namespace. */
 const VICTIM = "function-wasm-test-other-team";
@@ -66,11 +59,6 @@ const outside = () => [
   named("compositions", "confinedapp"),
   list("configmaps", "-n", VICTIM),
 ];
-
-const runUpgradeQuery = (text: string) =>
-  run("bash", ["-c", codeBlock("docs/upgrading.md", "sh", text)], {
-    env: kubectlEnv(),
-  });
 
 /** The lines of the upgrade page's query about one tenant. */
 const findWritten = (namespace: string) =>

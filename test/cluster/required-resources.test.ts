@@ -2,19 +2,13 @@
 import { beforeAll, describe, expect, it } from "vitest";
 
 import { codeBlock } from "../support/code-blocks.js";
-import { run } from "./command.js";
 import { resendsRequirements } from "./crossplane-version.js";
 import { define } from "./definitions.js";
-import { hookStepWithoutProfile } from "./hook-step.js";
-import {
-  create,
-  createNamespace,
-  kubectl,
-  kubectlEnv,
-  list,
-} from "./kubectl.js";
+import { hookStep, hookStepWithoutProfile } from "./hook-step.js";
+import { create, createNamespace, kubectl, list } from "./kubectl.js";
 import { publishModules, stepOf } from "./modules.js";
 import { Tenant } from "./tenant.js";
+import { runUpgradeQuery } from "./upgrade-page.js";
 
 const PLATFORM = "function-wasm-test-required";
 const MARK = "only-for-the-platform";
@@ -50,6 +44,11 @@ function platformStep() {
   };
 }
 
+/** A step's own requirement for the platform's ConfigMap. */
+const requiring = (requirementName: string) => ({
+  requiredResources: [{ ...SELECTOR, requirementName, name: "ca-bundle" }],
+});
+
 function setPipeline(name: string, step: object): void {
   const patch = JSON.stringify({ spec: { pipeline: [step] } });
   kubectl(["patch", "composition", name, "--type=merge", "--patch", patch]);
@@ -59,10 +58,7 @@ function setPipeline(name: string, step: object): void {
 const received = (tenant: Tenant) =>
   JSON.stringify(tenant.composed("bundle") ?? "");
 const synced = (tenant: Tenant) => tenant.condition("Synced");
-const findAffectedSteps = () =>
-  run("bash", ["-c", codeBlock("docs/upgrading.md", "sh", "isTenant")], {
-    env: kubectlEnv(),
-  });
+const findAffectedSteps = () => runUpgradeQuery("isTenant");
 
 beforeAll(() => {
   createNamespace(PLATFORM);
@@ -118,14 +114,9 @@ describe.skipIf(!resendsRequirements())(
 );
 
 it("a step's own requirements reach a tenant's module only with a permit, and the upgrade page finds the step", async () => {
-  const requirements = {
-    requiredResources: [
-      { ...SELECTOR, requirementName: "bundle", name: "ca-bundle" },
-    ],
-  };
   const stepWith = (rules: string) => ({
     ...hookStepWithoutProfile(rules),
-    requirements,
+    requirements: requiring("bundle"),
   });
   define("DeclaringApp", "Namespaced", [stepWith("")]);
   const tenant = new Tenant("DeclaringApp");
@@ -145,4 +136,24 @@ it("a step's own requirements reach a tenant's module only with a permit, and th
   setPipeline("declaringapp", stepWith(PERMIT));
 
   await expect.poll(() => received(tenant)).toContain(MARK);
+});
+
+it("the restricted profile refuses a call whose required object lost its permit, which keeps the hook's resources", async () => {
+  const requirements = requiring("hook-bundle");
+  const permitting = { ...hookStep(), requirements };
+  permitting.input.compositionPolicy += PERMIT;
+  define("WithholdingApp", "Namespaced", [permitting]);
+  const tenant = new Tenant("WithholdingApp", { hook, script: {} });
+  const copy = tenant.composed("hook-bundle");
+  expect(JSON.stringify(copy)).toContain(MARK);
+
+  setPipeline("withholdingapp", { ...hookStep(), requirements });
+
+  await expect
+    .poll(() => synced(tenant).message)
+    .toContain("would receive core/ConfigMap");
+  expect(tenant.composed("hook-bundle")).toEqual(copy);
+  expect(runUpgradeQuery("hidden: ")).toMatch(
+    /^hidden: withholdingapp-\w+ hook$/mu,
+  );
 });
