@@ -3,7 +3,7 @@ import { isDeleting } from "../../../../crossplane/xr/deletion.js";
 import { MOVE_TEXT } from "../../pipelines.js";
 import { type ChangedXr, isChanged } from "./changed-xr.js";
 import { xrEditText } from "./field-edits.js";
-import type { SampleResult } from "./selection.js";
+import { type SampleResult, unusable } from "./selection.js";
 
 /**
  * Returns an XR's results if there is a safe reason for them. Any other XR is inconclusive, so a new
@@ -25,7 +25,7 @@ export function requireSafeReason(
     changed.move === "composition"
       ? `${MOVE_TEXT} a Composition that is not among the inputs: check the name, and pass that Composition too`
       : `${changeText(changed)}, and its Composition is not among the inputs: pass that Composition and its XRD too`;
-  return [{ kind: "unusable", reason }];
+  return [unusable(reason)];
 }
 
 function changeText({ move, xrEdits }: ChangedXr): string {

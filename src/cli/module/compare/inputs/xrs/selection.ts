@@ -63,3 +63,7 @@ export type SampleResult =
   | { readonly kind: "unaffected"; readonly reason: string }
   | ({ readonly kind: "stopped" } & Omit<StoppedXr, "name">)
   | ({ readonly kind: "unusable" } & Omit<Unusable, "name">);
+
+export function unusable(reason: string): SampleResult {
+  return { kind: "unusable", reason };
+}
