@@ -190,20 +190,18 @@ describe.each(COMMANDS)("%s", (command) => {
       chosen: { ref: refs[name] },
     });
 
-    it.each(["namespaced", "claimed"] as const)(
+    it.each(["namespaced", "claimed", "cluster-scoped"] as const)(
       "refuses a resource selector for a %s XR",
       (xr) => expectRefusal(hook("reader", xr), "by kind (requireResource)"),
     );
 
-    it.each(["claimed", "nested"] as const)(
+    it.each(["claimed", "nested", "cluster-scoped"] as const)(
       "refuses a composed resource for a %s XR",
       (xr) => expectRefusal(hook("composer", xr), "by kind (composeResource)"),
     );
 
-    it.each(["namespaced", "cluster-scoped"] as const)(
-      "allows a ConfigMap for a %s XR",
-      (xr) => expectSuccess(hook("composer", xr)),
-    );
+    it("allows a ConfigMap for a namespaced XR", () =>
+      expectSuccess(hook("composer", "namespaced")));
 
     const compose = (resource: string) => ({
       ...hook("composer", "claimed"),
