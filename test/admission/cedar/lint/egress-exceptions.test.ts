@@ -18,6 +18,7 @@ const permit = (conditions: string) =>
 const forbid = (conditions: string) => `forbid (${EGRESS}) ${conditions};`;
 const forbidIn = (error: string) => error.slice(error.indexOf("forbid ("));
 const ADMIN = 'context.path like "/admin*"';
+const ROOT = 'context.path == "/"';
 const VAULT = 'HostPattern::"vault.example.com"';
 const REFUSAL = /^rule "policy0": a permit for egress may select/u;
 
@@ -59,6 +60,16 @@ describe("an exception for a host or path", () => {
     ),
     permit(
       `when { [HostPattern::"*.example.com", ${VAULT}].contains(resource) } unless { ${ADMIN} }`,
+    ),
+    // A manifest without a prefix gets around these.
+    permit(`unless { ${ROOT} }`),
+    permit('when { context.path != "/" }'),
+    permit('unless { ["/"].contains(context.path) }'),
+    permit('unless { ["/"].containsAny([context.path]) }'),
+    permit(`when { if ${ROOT} then false else true }`),
+    permit(`unless { ${ROOT} && context.method == "GET" }`),
+    permit(
+      `unless { ${ROOT} } unless { context.path == "" && context.method != "GET" }`,
     ),
     // These are redundant.
     permit(`unless { ${ADMIN} }`) + forbid(`when { ${ADMIN} }`),
@@ -122,6 +133,11 @@ it.each([
   permit('unless { context.path == "" }'),
   permit('when { context.path != "" && "/" != context.path }'),
   permit('unless { ["", "/"].contains(context.path) }'),
+  permit(`unless { context.path == "" || ${ROOT} }`),
+  permit(
+    `unless { context.method != "GET" && (${ROOT} || context.path == "") }`,
+  ),
+  permit(`when { ${ROOT} }`),
   permit('unless { resource.host like "\\*.*" }'),
   permit('when { !(resource.host like "\\**") }'),
   permit('unless { context.path == "" && context.method != "GET" }'),
@@ -146,6 +162,7 @@ describe("generated policies", () => {
     ['context.path like "/v1*"', ({ path }) => path.startsWith("/v1")],
     [`resource == ${VAULT}`, ({ host }) => host === "vault.example.com"],
     ['resource.host like "api.*"', ({ host }) => host.startsWith("api.")],
+    [ROOT, ({ path }) => path === "/"],
     ['context.method == "GET"', ({ method }) => method === "GET"],
     ["context.port > 8000", ({ port }) => port > 8000],
     ['context.path == ""', ({ path }) => path === ""],
@@ -156,7 +173,7 @@ describe("generated policies", () => {
 
   function* callsOf() {
     for (const host of ["vault.example.com", "api.example.com"])
-      for (const path of ["/admin/keys", "/v1/prices"])
+      for (const path of ["/admin/keys", "/v1/prices", "/"])
         for (const granted of [host, "*.example.com"])
           for (const prefix of ["", path])
             for (const [method, port] of [
@@ -239,6 +256,16 @@ describe("generated policies", () => {
 
     expect(seen.refused).toBeGreaterThan(50);
     expect(seen.sent).toBeGreaterThan(200);
+  });
+
+  it("the printed forbid for the root excludes only that path", async () => {
+    const error = await errorOf(permit(`unless { ${ROOT} }`));
+    const { policy } = await engine.compile(permit("") + forbidIn(error));
+
+    for (const call of CALLS)
+      expect(await isSent(policy, call), JSON.stringify(call)).toBe(
+        call.sent.path !== "/",
+      );
   });
 
   it("the printed forbid excludes the request under any manifest", async () => {
