@@ -62,10 +62,16 @@ export type VerifyResult =
   | { readonly kind: "keyless"; readonly trustedRoot: string }
   | Invalid;
 
+/** The signer that a certificate names. */
+export interface CertifiedSigner extends Signer {
+  /** The identity of another owner's workflow that called the signing one. */
+  readonly caller?: string;
+}
+
 /** The result of verifying a keyless signature. */
 export type KeylessResult =
   /** The policy still has to decide whether the signer is trusted. */
-  { readonly kind: "by-signer"; readonly signer: Signer } | Invalid;
+  { readonly kind: "by-signer"; readonly signer: CertifiedSigner } | Invalid;
 
 interface Invalid {
   readonly kind: "invalid";

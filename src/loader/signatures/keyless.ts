@@ -8,8 +8,8 @@ import { TrustedRoot as RootMessage } from "@sigstore/protobuf-specs";
 import { toSignedEntity, toTrustMaterial, Verifier } from "@sigstore/verify";
 
 import { errorText, escaped } from "../../common/errors.js";
-import type { Signer } from "../../common/ports.js";
-import type { KeylessResult } from "./evidence.js";
+import { foreignCallerOf } from "./calling-workflow.js";
+import type { CertifiedSigner, KeylessResult } from "./evidence.js";
 
 /** The Sigstore trusted root, which verifies keyless signatures. */
 export interface TrustedRoot {
@@ -17,7 +17,7 @@ export interface TrustedRoot {
    * Verifies a Sigstore bundle, given as parsed JSON, and returns its signer.
    * @throws Error that describes the failed check
    */
-  signerOf(bundle: unknown): Signer;
+  signerOf(bundle: unknown): CertifiedSigner;
 }
 
 const MEDIA_TYPE = /^application\/vnd\.dev\.sigstore\.trustedroot[.+]/u;
@@ -58,7 +58,8 @@ export function openTrustedRoot(text: string): TrustedRoot {
       const subject = identity?.subjectAlternativeName;
       if (!issuer || !subject)
         throw new Error("its certificate has no identity");
-      return { issuer, identity: subject };
+      const caller = foreignCallerOf(subject, identity.oids ?? []);
+      return { issuer, identity: subject, ...(caller !== null && { caller }) };
     },
   };
 }

@@ -173,14 +173,25 @@ export function createSignatures(deps: SignaturesDeps): Signatures {
       case "by-key":
         return { kind: "trusted", signer: `key ${result.fingerprint}`, found };
       case "by-signer": {
-        const { identity, issuer } = result.signer;
+        const { caller, identity, issuer } = result.signer;
         const signer = `${escaped(identity, 400)} (issuer ${escaped(issuer, 400)})`;
-        return (await requirement.trusts(result.signer))
-          ? { kind: "trusted", signer, found }
-          : {
-              kind: "invalid",
-              reason: `keyless signature by ${signer} is not trusted for ${requirement.location}: no trustSigner rule in the operator policy permits it`,
-            };
+        const untrusted = (cause: string) =>
+          ({
+            kind: "invalid",
+            reason: `keyless signature by ${signer} is not trusted for ${requirement.location}: ${cause}`,
+          }) as const;
+        if (!(await requirement.trusts({ issuer, identity })))
+          return untrusted(
+            "no trustSigner rule in the operator policy permits it",
+          );
+        if (
+          caller !== undefined &&
+          !(await requirement.trusts({ issuer, identity: caller }))
+        )
+          return untrusted(
+            `another owner's workflow called it, and no trustSigner rule in the operator policy permits that identity too: ${escaped(caller, 400)}`,
+          );
+        return { kind: "trusted", signer, found };
       }
     }
   }

@@ -1101,3 +1101,92 @@ function respondWith(reaction: ScriptedResponse, where = "/v2/"): void {
     requested.includes(where) ? reaction : "pass",
   );
 }
+
+describe("loader/signatures: a signature of a reusable workflow", () => {
+  const issuer = "https://token.actions.githubusercontent.com";
+  const workflowOf = (repository: string) =>
+    `https://github.com/${repository}/.github/workflows/release.yml@refs/tags/v1`;
+  const SIGNING = workflowOf("acme/workflows");
+  const extension = (id: number, value: string) => ({
+    oid: `1.3.6.1.4.1.57264.1.${id}`,
+    value,
+    legacy: id < 8,
+  });
+  const calledBy = (repository: string) => [
+    extension(12, `https://github.com/${repository}`),
+    extension(18, workflowOf(repository)),
+  ];
+
+  /** Returns a function that checks the signature under a policy that trusts the given identities. */
+  async function signedWith(extensions, identity = SIGNING) {
+    const sigstore = await startSigstore();
+    const signed = await sigstore.sign(
+      statementFor(MODULE),
+      { issuer, identity },
+      { extensions },
+    );
+    listReferrers(registry, {
+      referrers: [attach(registry, { text: JSON.stringify(signed) })],
+    });
+    const root = JSON.stringify(sigstore.trustedRoot);
+    return (...trusted: string[]) =>
+      createChecks({ key: "", keys: null, root }).verdict({
+        demand: {
+          trusts: (signer) =>
+            Promise.resolve(trusted.includes(signer.identity)),
+        },
+      });
+  }
+
+  it.each([
+    { name: "its own repository", extensions: calledBy("acme/workflows") },
+    {
+      name: "another repository of its owner",
+      extensions: calledBy("acme/modules"),
+    },
+    { name: "its owner in another case", extensions: calledBy("Acme/modules") },
+    {
+      name: "its owner, in an old certificate",
+      extensions: [extension(5, "acme/modules")],
+    },
+    {
+      name: "a CI service that builds a repository of another server",
+      extensions: calledBy("stranger/x"),
+      identity: "https://ci.example.test/acme/pipeline",
+    },
+  ])("is trusted for $name", async ({ extensions, identity = SIGNING }) => {
+    expect(await (await signedWith(extensions, identity))(identity)).toEqual(
+      IN_BUNDLE,
+    );
+  });
+
+  it.each([
+    { name: "a stranger", repository: "stranger/x" },
+    { name: "an owner with a similar name", repository: "acme-labs/modules" },
+    { name: "a repository with the owner's name", repository: "stranger/acme" },
+    { name: "a long name", repository: `stranger/${"x".repeat(250)}` },
+    {
+      name: "a stranger, in an old certificate",
+      extensions: [extension(5, "stranger/x")],
+      caller: "https://github.com/stranger/x/",
+    },
+  ])(
+    "needs trust in both workflows for $name, also once it is cached",
+    async ({
+      repository = "",
+      extensions = calledBy(repository),
+      caller = workflowOf(repository),
+    }) => {
+      const verdictTrusting = await signedWith(extensions);
+
+      expect(await verdictTrusting(caller)).toMatchObject({
+        code: "signature-invalid",
+      });
+      expect(await verdictTrusting(SIGNING, caller)).toEqual(IN_BUNDLE);
+      expect(await verdictTrusting(SIGNING, caller)).toEqual(FROM_DISK);
+      const { code, message } = await verdictTrusting(SIGNING);
+      expect(code).toBe("signature-invalid");
+      expect(message).toContain(`permits that identity too: ${caller}`);
+    },
+  );
+});

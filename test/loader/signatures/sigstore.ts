@@ -21,6 +21,12 @@ export interface Signing {
   readonly loggedAfterMs?: number;
   /** Whether to add an RFC 3161 timestamp. Default: false. */
   readonly isStamped?: boolean;
+  /** Further extensions of the certificate. A legacy one has no DER encoding. */
+  readonly extensions?: readonly {
+    oid: string;
+    value: string;
+    legacy?: boolean;
+  }[];
 }
 
 /** A Sigstore bundle in its JSON form. */
@@ -144,7 +150,10 @@ export async function startSigstore(
         (await issuing.issueCertificate({
           publicKey: spkiOf(own),
           subjectAltName: identity,
-          extensions: [{ oid: ISSUER_OID, value: issuer }],
+          extensions: [
+            { oid: ISSUER_OID, value: issuer },
+            ...(signing.extensions ?? []),
+          ],
         })) as Buffer,
       );
       const { privateKey } = own;
