@@ -970,23 +970,21 @@ ${name}:
       {
         name: "namespaced",
         xr: { metadata: { name: "a", namespace: "a" } },
-        want: confined,
       },
       {
         name: "claimed",
         xr: { spec: { claimRef: { name: "a", namespace: "a" } } },
-        want: confined,
       },
-      { name: "cluster-scoped", xr: {}, want: unrestricted },
+      { name: "cluster-scoped", xr: {} },
     ])(
       "omits what the default for tenants restricts, for a $name XR",
-      async ({ xr, want }) => {
+      async ({ xr }) => {
         const { warnings } = await warningsOf(
           [step(fromInput({ allowEmpty: true }))],
           await xrFile(xr),
         );
 
-        expect(warnings).toEqual([noProfile, want]);
+        expect(warnings).toEqual([noProfile, confined]);
       },
     );
 
@@ -1153,7 +1151,7 @@ ${name}:
         code: 0,
         warnings: [
           noProfile,
-          unrestricted,
+          confined,
           {
             code: "credential-undeclared",
             message: expect.stringMatching(
