@@ -84,14 +84,16 @@ def _import_project(
     project = installed.root / "wasmfn-project"
     of_project = sources.stage(layout, project)
     of_packages = local_files.in_packages(installed)
-    if note := sources.omission_note([*of_project, *of_packages]):
+    if note := sources.omission_note([*of_project.local, *of_packages]):
         print(f"note: {note}", file=sys.stderr)
-    omitted = [project / file for file in of_project]
-    omitted += [installed.packages / file for file in of_packages]
+    in_packages = [installed.packages / file for file in of_packages]
+    local = [project / file for file in of_project.local] + in_packages
+    omitted = [project / file for file in of_project.files] + in_packages
 
     mounts = _mounts(installed, project, work)
-    settings = settings | _guest_paths(mounts, project, omitted)
     with local_files.set_aside(installed, of_packages):
+        missing = local_files.missing_entries(omitted)
+        settings = settings | _guest_paths(mounts, project, local, missing)
         report = _initialize(base, installed, mounts, settings)
         # Compiling the packages' sources leaves garbage in the first snapshot, and
         # wasmfn_random compares the random number generators of two initializations.
@@ -119,7 +121,10 @@ def _mounts(
 
 
 def _guest_paths(
-    mounts: dict[str, Path], project: Path, omitted: list[Path]
+    mounts: dict[str, Path],
+    project: Path,
+    local: list[Path],
+    missing: dict[Path, set[str]],
 ) -> dict[str, object]:
     """Returns the settings that locate the project and its ignored files."""
     return {
@@ -131,9 +136,15 @@ def _guest_paths(
         "LOCAL_FILES": [
             f"{mount}/{file.relative_to(folder)}"
             for mount, folder in mounts.items()
-            for file in omitted
+            for file in local
             if file.is_relative_to(folder) and not file.name.startswith(".")
         ],
+        "MISSING_ENTRIES": {
+            str(mount / parent.relative_to(folder)): sorted(names)
+            for mount, folder in mounts.items()
+            for parent, names in missing.items()
+            if parent.is_relative_to(folder)
+        },
     }
 
 

@@ -35,6 +35,8 @@ class Selection:
         self.shared: list[Path] = []
         # The omitted files. A hidden or ignored folder stands for those in it.
         self.local: set[Path] = set()
+        # The same, but with each file of an ignored folder.
+        self.omitted: list[Path] = []
         self._root = root.resolve()
         self._rules = IgnoreRules(self._root)
         # The sources that count as generated only because their folder is ignored.
@@ -50,7 +52,7 @@ class Selection:
         self._ignored_names = self._rules.ignored_names(names)
         for file in self._presumed:
             if self._is_local_copy(self._root / file):
-                self.local.add(file)
+                self._omit(file, file)
             else:
                 self.shared.append(file)
 
@@ -60,13 +62,13 @@ class Selection:
             return
         relative = entry.relative_to(self._root)
         if entry.name.startswith(".") or not os.access(entry, os.R_OK):
-            self.local.add(relative)
+            self._omit(relative, relative)
             return
         target = entry.resolve() if entry.is_symlink() else parents[-1] / entry.name
         local = (top or relative) if self._is_local(entry, target) else None
         if entry.is_file():
             if local and not _is_generated(entry, top):
-                self.local.add(local)
+                self._omit(relative, local)
                 self._originals.setdefault(entry.name, {})[entry] = True
             elif local and top and not _GENERATED_NAME.fullmatch(entry.stem):
                 self._presumed.append(relative)
@@ -76,6 +78,10 @@ class Selection:
         elif entry.is_dir() and target not in parents:
             for child in entry.iterdir():
                 self._visit(child, (*parents, target), local)
+
+    def _omit(self, file: Path, local: Path) -> None:
+        self.omitted.append(file)
+        self.local.add(local)
 
     def _is_local_copy(self, file: Path) -> bool:
         """Whether the file's original is omitted, or else a rule ignores its name."""
@@ -131,6 +137,19 @@ def in_packages(installed: Environment) -> list[Path]:
             if (is_hidden or is_ignored) and (installed.packages / file).is_file():
                 found.append(file)
     return found
+
+
+def missing_entries(omitted: list[Path]) -> dict[Path, set[str]]:
+    """Returns the names that the listing of each folder lacks without these files.
+
+    Hidden files and bytecode do not count.
+    """
+    missing: dict[Path, set[str]] = {}
+    for file in omitted:
+        if not file.name.startswith(".") and file.suffix != ".pyc":
+            entry = next(each for each in (file, *file.parents) if each.parent.exists())
+            missing.setdefault(entry.parent, set()).add(entry.name)
+    return missing
 
 
 @contextlib.contextmanager

@@ -9,7 +9,7 @@ import re
 import sys
 from pathlib import Path
 
-from . import server_code
+from . import main_guard, server_code
 
 # What a name or an expression refers to is a qualified name, such as `os.getenv` or
 # `logging.getLogger()`, or one of these.
@@ -148,6 +148,7 @@ class _Server:
                     is_kept = meaning != _RUNNER and name not in self.names
                     self.names[name] = meaning if is_kept else _UNKNOWN
         self.names[self.runner_class.rpartition(".")[2]] = self.runner_class
+        self.lines |= main_guard.lost_lines(server, body)
         return server
 
     def _check(self, body: list[ast.stmt]) -> None:

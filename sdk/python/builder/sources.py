@@ -38,8 +38,15 @@ class Layout(NamedTuple):
     package: str | None
 
 
-def stage(layout: Layout, folder: Path) -> list[Path]:
-    """Copies the project, or makes it one package. Returns the omitted local files.
+class Omitted(NamedTuple):
+    """The local files that a copy lacks, relative to it. See `Selection`."""
+
+    local: list[Path]
+    files: list[Path]
+
+
+def stage(layout: Layout, folder: Path) -> Omitted:
+    """Copies the project without its local files, or makes it one package.
 
     The copy resolves symbolic links, because the build can read only below its folders.
     """
@@ -56,7 +63,10 @@ def stage(layout: Layout, folder: Path) -> list[Path]:
         if not copy.exists():
             copy.parent.mkdir(parents=True, exist_ok=True)
             shutil.copy2(file, copy)
-    return [prefix / file for file in sorted(selection.local)]
+    return Omitted(
+        local=[prefix / file for file in sorted(selection.local)],
+        files=[prefix / file for file in selection.omitted],
+    )
 
 
 def hints(failure: str) -> Iterator[str]:

@@ -14,9 +14,12 @@ from importlib import machinery
 from typing import Any
 
 import wasmfn_build
+import wasmfn_frames
 
 MAX_BYTES = 16 << 20
-_SKIPPED = (".pyc", ".pyi", ".pyx", ".pxd", ".so", ".c", ".h", "py.typed")
+_SKIPPED = (".pyc", ".pyi", ".so", "py.typed")
+# A library ships the sources of its extensions. In the project, they may be data.
+_SKIPPED_IN_LIBRARIES = (*_SKIPPED, ".c", ".h", ".pxd", ".pyx")
 
 # These are empty until the end of the build, which reads the real files.
 # By path: the size and the compressed content. A source file is listed, but has none.
@@ -94,11 +97,13 @@ def _is_data(path: str) -> bool:
 def _find(folders: Sequence[str]) -> Iterator[str]:
     """Yields the paths of the data and source files. Skips hidden files."""
     for top in folders:
+        is_own = wasmfn_frames.is_own_file(top)
+        skipped = _SKIPPED if is_own else _SKIPPED_IN_LIBRARIES
         for folder, subfolders, names in os.walk(top):
             subfolders[:] = [name for name in subfolders if name[0] != "."]
             for name in names:
                 path = os.path.join(folder, name)
-                is_listed = name[0] != "." and not name.endswith(_SKIPPED)
+                is_listed = name[0] != "." and not name.endswith(skipped)
                 if is_listed and os.path.isfile(path):
                     yield path
 

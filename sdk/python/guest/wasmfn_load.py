@@ -23,6 +23,7 @@ import wasmfn_httpx
 import wasmfn_import_check
 import wasmfn_imports
 import wasmfn_lazy_imports
+import wasmfn_listings
 import wasmfn_log
 import wasmfn_missing
 import wasmfn_patches
@@ -65,6 +66,7 @@ def load() -> tuple[Any, ModuleType]:
 
 def _load() -> tuple[Any, ModuleType]:
     wasmfn_files.install()
+    wasmfn_listings.install()
     wasmfn_imports.install()
     wasmfn_glibc.install()
     wasmfn_random.install()

@@ -16,7 +16,7 @@ import wasmfn_variables
 from wasmfn_denials import Denial
 
 # These packages use only the paths that their caller names.
-_ACCESSORS = frozenset(
+ACCESSORS = frozenset(
     "bz2 codecs configparser contextlib fileinput genericpath glob gzip os pathlib "
     "shutil tarfile zipfile".split()
 )
@@ -72,7 +72,7 @@ def in_project(error: OSError) -> Denial | None:
 def in_library(error: OSError) -> Denial | None:
     """Returns the denial for a library's error, unless the library only probes."""
     path = _path_of(error)
-    frames = wasmfn_frames.callers(_ACCESSORS) if path else []
+    frames = wasmfn_frames.callers(ACCESSORS) if path else []
     if not path or not frames or wasmfn_frames.package(frames[0]) in _PROBERS:
         return None
     denial = in_project(error)
@@ -95,7 +95,10 @@ def _path_of(error: OSError) -> str | None:
 
 def _is_local(path: str) -> bool:
     is_hidden = "/." in path and wasmfn_frames.is_own_file(path)
-    return is_hidden or _is_below(path, wasmfn_build.LOCAL_FILES)
+    # This may be a folder that has only local files.
+    folder, name = os.path.split(path)
+    is_missing = name in wasmfn_build.MISSING_ENTRIES.get(folder, ())
+    return is_hidden or is_missing or _is_below(path, wasmfn_build.LOCAL_FILES)
 
 
 def _is_absent_in_pod(path: str) -> bool:

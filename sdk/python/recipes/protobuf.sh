@@ -42,10 +42,13 @@ _Noreturn void wasmfn_protobuf_error(void) {
 }
 EOF
 
-# Three methods lack the second parameter that CPython passes, and WebAssembly traps on such a call.
-# With a new protobuf version, compare every METH_NOARGS method with its signature again.
+# Four functions lack a parameter that their caller passes, and WebAssembly traps on such a call.
+# With a new protobuf version, read the warnings of -Wcast-function-type again. Only a cast of a
+# METH_KEYWORDS method is harmless.
 sed -i.orig -E 's/(PyUpb_(Message_Clear|RepeatedContainer_(Clear|Reverse))\([A-Za-z_]+\* _?self)\)/\1, PyObject* unused)/
   s/(PyUpb_Message_Clear\((\([A-Za-z_]+\*\))?[a-z_]+)\)/\1, NULL)/' python/message.c python/repeated.c
+sed -i.orig -E 's/PyUpb_WeakMap_New\(void\)/PyUpb_WeakMap_New(void* unused)/
+  s/PyUpb_WeakMap_New\(\)/PyUpb_WeakMap_New(NULL)/' python/*.c python/free_threading/weak_map.[ch]
 
 # upb selects its code by the version of the headers, and then uses names outside the stable ABI.
 sed -i.orig 's/PY_VERSION_HEX/Py_LIMITED_API/' python/*.c

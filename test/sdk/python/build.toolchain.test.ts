@@ -232,7 +232,7 @@ describe("sdk/python/build", { timeout: TIMEOUT_MS }, () => {
       ["pydantic==1.10.2", 1, "incompatible"],
       ["pydantic==2.99.0", 1, "incompatible"],
     ])("treats the exact version pin %s as $2", async (pin, code) => {
-      const check = `.venv-module/bin/python3 -I wasmfn/builder/check_pins.py 'protobuf==7.36.2 pydantic==2.14.4'`;
+      const check = `.venv-module/bin/python3 -I wasmfn/builder/check_pins.py 'protobuf==7.37.1 pydantic==2.14.4'`;
 
       expect(await shell(`${check} '${pin}'`, dir)).toMatchObject({ code });
     });
@@ -261,7 +261,7 @@ describe("sdk/python/build", { timeout: TIMEOUT_MS }, () => {
       expect(changed).toEqual({
         code: 1,
         output: expect.stringContaining(
-          "the project requires protobuf<7, but the module's native extensions need protobuf 7.36.2",
+          "the project requires protobuf<7, but the module's native extensions need protobuf 7.37.1",
         ),
       });
     });
@@ -372,7 +372,7 @@ describe("sdk/python/build", { timeout: TIMEOUT_MS }, () => {
         /note: the module uses pydantic .* selected 2\.9\.2/u,
       );
       expect(log).toMatch(
-        /note: the module uses protobuf 7\.36\.2.* selected 5\.27\.2\n/u,
+        /note: the module uses protobuf 7\.37\.1.* selected 5\.27\.2\n/u,
       );
       expect(log).toContain(
         "note: the module contains these data files: function/templates/bucket.yaml\n",
@@ -444,7 +444,7 @@ describe("sdk/python/build", { timeout: TIMEOUT_MS }, () => {
     it("runs a function with its own generated protobuf code and no SDK", async () => {
       const generated = "test/fixtures/run_function_pb2.py";
       const dir = await converted({
-        "requirements.txt": "protobuf\n",
+        "requirements.txt": "protobuf==7.37.1\n",
         "acme/run_function_pb2.py": await readFile(
           join(root, generated),
           "utf8",

@@ -176,7 +176,7 @@ describe.skipIf(missingPythonTools())("sdk/python/converted-function", () => {
     expect(buildOutput).toMatch(/^note: .*warmup\.json.* in module\.py/mu);
   });
 
-  it("edits no file, and has the SDK's protobuf version", async () => {
+  it("edits no file, and names the SDK's older protobuf version", async () => {
     const { output } = await shell(
       `diff -r -x __pycache__ -x .env -x crossplane -x warmup.json "${SOURCE}" .`,
       project,
@@ -194,7 +194,9 @@ describe.skipIf(missingPythonTools())("sdk/python/converted-function", () => {
         "wasmfn.yaml",
       ].map((name) => `Only in .: ${name}`),
     );
-    expect(buildOutput).not.toContain("note: the module uses protobuf");
+    expect(buildOutput).toMatch(
+      /^note: the module uses protobuf 7\.37\.1.* selected 7\.36\.2$/mu,
+    );
   });
 
   // The linker silently skips a component of another shape, which costs about 3 ms per call.

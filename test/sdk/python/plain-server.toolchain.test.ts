@@ -215,6 +215,52 @@ ${RUNNER}if __name__ == "__main__":
     expect(await listed(files)).toEqual(want);
   });
 
+  describe("a main guard in the function's file", () => {
+    /** The statement is line 7, and the top-level code line 5. */
+    const listedFor = (statement: string, topLevel = "") =>
+      listed({
+        "function/fn.py": `import os, sys
+from crossplane.function import runtime
+BACKUPS = None
+def compose(req): args = req.input; return BACKUPS, zone, json, args
+${topLevel}
+if __name__ == "__main__":
+    ${statement}
+    runtime.serve(Runner())
+${RUNNER}`,
+      });
+
+    it.each([
+      'BACKUPS = os.getenv("BACKUPS", "daily")',
+      "BACKUPS: str = sys.argv[1]",
+      'if sys.argv[1:]: BACKUPS = "daily"',
+      "zone = sys.argv[1]",
+      "import json",
+      "def zone(): pass",
+    ])("lists `%s`", async (statement) => {
+      expect(await listedFor(statement)).toEqual(["function/fn.py:7"]);
+    });
+
+    it.each([
+      ["a global that only its name reaches", "TIER = None", "TIER = 1", 7],
+      ["a global of other top-level code", "class A: b = tier", "tier = 1", 7],
+      ["another test of __name__", 'TIER = __name__ == "__main__"', "pass", 5],
+    ])("lists %s", async (_, topLevel, statement, line) => {
+      expect(await listedFor(statement, topLevel)).toEqual([
+        `function/fn.py:${line}`,
+      ]);
+    });
+
+    it.each([
+      "address = sys.argv[1]",
+      "args = sys.argv",
+      "import sys",
+      "print(BACKUPS)",
+    ])("accepts `%s`", async (statement) => {
+      expect(await listedFor(statement)).toEqual([]);
+    });
+  });
+
   it("stops the build and module init until the printed file is saved", async () => {
     const { run } = open({ [MAIN]: server('fn.load("\u001B\f", \\\n1)') });
     const report = await run(CHECK);
