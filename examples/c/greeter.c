@@ -159,8 +159,11 @@ static struct bytes composite_name(struct bytes xr, problem *problem) {
 // one only for a namespaced XR, and cannot apply a namespaced resource without it.
 static struct bytes namespace_of(struct bytes xr) {
     struct bytes metadata = as_object(member(xr, text("metadata")));
+    struct bytes labels = as_object(member(metadata, text("labels")));
     struct bytes claim = as_object(member(as_object(member(xr, text("spec"))), text("claimRef")));
     struct bytes namespace = as_string(member(metadata, text("namespace")));
+    // A nested XR has the claim's label, but no claimRef.
+    if (namespace.size == 0) namespace = as_string(member(labels, text("crossplane.io/claim-namespace")));
     if (namespace.size == 0) namespace = as_string(member(claim, text("namespace")));
     return namespace.size > 0 ? namespace : text("default");
 }

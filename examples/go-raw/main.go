@@ -105,7 +105,13 @@ func compose(req message) ([]byte, error) {
 		return nil, errors.New("the observed composite resource has no metadata.name")
 	}
 	// Crossplane sets a namespace only for a namespaced XR, and cannot apply a ConfigMap without one.
-	namespace := cmp.Or(stringAt(xr, "metadata", "namespace"), stringAt(xr, "spec", "claimRef", "namespace"), "default")
+	namespace := cmp.Or(
+		stringAt(xr, "metadata", "namespace"),
+		// A nested XR has the claim's label, but no claimRef.
+		stringAt(xr, "metadata", "labels", "crossplane.io/claim-namespace"),
+		stringAt(xr, "spec", "claimRef", "namespace"),
+		"default",
+	)
 
 	state, err := parse(req.bytes(requestDesired))
 	if err != nil {

@@ -104,7 +104,9 @@ func configOf(req *fnv1.RunFunctionRequest) (Config, error) {
 // namespaceOf returns the namespace for composed resources: the XR's, else its claim's, else "default".
 // Crossplane sets one only for a namespaced XR, and cannot apply a namespaced resource without it.
 func namespaceOf(xr *resource.Composite) string {
-	// The error means that there is no claim.
+	// A nested XR has the claim's label, but no claimRef.
+	label := xr.Resource.GetLabels()["crossplane.io/claim-namespace"]
+	// The error means that there is no claimRef.
 	claim, _ := xr.Resource.GetString("spec.claimRef.namespace")
-	return cmp.Or(xr.Resource.GetNamespace(), claim, "default")
+	return cmp.Or(xr.Resource.GetNamespace(), label, claim, "default")
 }

@@ -137,6 +137,7 @@ func TestNamespace(t *testing.T) {
 	for want, metadata := range map[string]string{
 		"team-a": `{"name": "world", "namespace": "team-a"}`,
 		"team-b": `{"name": "world"}`,
+		"team-c": `{"name": "world", "labels": {"crossplane.io/claim-namespace": "team-c"}}`,
 	} {
 		xr := resource.MustStructJSON(`{
 			"apiVersion": "example.crossplane.io/v1",

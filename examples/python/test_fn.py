@@ -31,8 +31,10 @@ def test_greets_the_composite_resource() -> None:
 
 
 def test_uses_the_namespace_of_the_xr_else_of_its_claim() -> None:
+    labels = {"crossplane.io/claim-namespace": "team-c"}
     for metadata, want in [
-        ({"name": "world", "namespace": "team-a"}, "team-a"),
+        ({"name": "world", "namespace": "team-a", "labels": labels}, "team-a"),
+        ({"name": "world", "labels": labels}, "team-c"),
         ({"name": "world"}, "team-b"),
     ]:
         xr = {"metadata": metadata, "spec": {"claimRef": {"namespace": "team-b"}}}

@@ -72,8 +72,11 @@ def namespace_of(xr: dict[str, Any]) -> str:
 
     Crossplane sets the namespace of a composed resource only for a namespaced XR.
     """
+    metadata = xr.get("metadata", {})
     return (
-        xr.get("metadata", {}).get("namespace")
+        metadata.get("namespace")
+        # A nested XR has the claim's label, but no claimRef.
+        or metadata.get("labels", {}).get("crossplane.io/claim-namespace")
         or xr.get("spec", {}).get("claimRef", {}).get("namespace")
         or "default"
     )

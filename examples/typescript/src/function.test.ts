@@ -72,8 +72,10 @@ test("readiness requires the condition Ready=True", () => {
 
 test("uses the namespace of the XR, else of its claim", async () => {
   const spec = { claimRef: { namespace: "team-b" } };
+  const labels = { "crossplane.io/claim-namespace": "team-c" };
   for (const [metadata, want] of [
-    [{ name: "world", namespace: "team-a" }, "team-a"],
+    [{ name: "world", namespace: "team-a", labels }, "team-a"],
+    [{ name: "world", labels }, "team-c"],
     [{ name: "world" }, "team-b"],
   ] as const) {
     const composite = { resource: { metadata, spec } };

@@ -52,8 +52,11 @@ export function readyIfObserved(
  */
 export function getNamespace(request: RunFunctionRequest): string {
   const xr = getComposite(request);
+  const metadata = xr.object("metadata");
   return (
-    xr.object("metadata").string("namespace", "") ||
+    metadata.string("namespace", "") ||
+    // A nested XR has the claim's label, but no claimRef.
+    metadata.object("labels").string("crossplane.io/claim-namespace", "") ||
     xr.object("spec").object("claimRef").string("namespace", "") ||
     "default"
   );

@@ -68,7 +68,9 @@ impl RunFunctionRequest {
     /// Crossplane sets one only for a namespaced XR, and cannot apply a namespaced resource without it.
     pub fn namespace(&self) -> String {
         let xr = self.composite();
-        ["/metadata/namespace", "/spec/claimRef/namespace"]
+        // A nested XR has the claim's label, but no claimRef.
+        let label = "/metadata/labels/crossplane.io~1claim-namespace";
+        ["/metadata/namespace", label, "/spec/claimRef/namespace"]
             .into_iter()
             .filter_map(|path| xr.pointer(path)?.as_str())
             .find(|namespace| !namespace.is_empty())

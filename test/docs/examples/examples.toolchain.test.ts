@@ -65,10 +65,11 @@ describe("docs/examples", () => {
     it.skipIf(missingTool(tool)).each([
       { of: "the XR", own: "team-a", claim: "team-b", want: "team-a" },
       { of: "the claim", claim: "team-b", want: "team-b" },
+      { of: "the claim's label", label: "team-c", want: "team-c" },
       { of: "neither the XR nor the claim", want: "default" },
     ])(
       `${example} composes in the namespace $want when $of has a namespace`,
-      async ({ own, claim, want }) => {
+      async ({ own, label, claim, want }) => {
         await build(example);
         const xr = join(dir, "xr.json");
         await writeFile(
@@ -76,7 +77,11 @@ describe("docs/examples", () => {
           JSON.stringify({
             apiVersion: "example.crossplane.io/v1",
             kind: "Greeting",
-            metadata: { name: "world", namespace: own },
+            metadata: {
+              name: "world",
+              namespace: own,
+              labels: label && { "crossplane.io/claim-namespace": label },
+            },
             spec: { claimRef: claim && { namespace: claim } },
           }),
         );

@@ -56,8 +56,10 @@ fn readiness_follows_the_ready_condition() {
 
 #[test]
 fn uses_the_namespace_of_the_xr_else_of_its_claim() {
+    let labels = json!({ "crossplane.io/claim-namespace": "team-c" });
     for (metadata, want) in [
         (json!({ "name": "world", "namespace": "team-a" }), "team-a"),
+        (json!({ "name": "world", "labels": labels }), "team-c"),
         (json!({ "name": "world" }), "team-b"),
     ] {
         let xr = json!({ "metadata": metadata, "spec": { "claimRef": { "namespace": "team-b" } } });

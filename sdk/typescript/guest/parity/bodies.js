@@ -11,6 +11,13 @@ const streamedRequests = new WeakSet();
 
 wrapConstructor("Request", (create, args) => {
   const [resource, options] = /** @type {any[]} */ (args);
+  // The engine ignores the option, so `fetch` would accept any response.
+  if (options?.integrity)
+    throw denialError(
+      "apis",
+      "a module cannot check a request's integrity: hash the body with crypto.subtle.digest",
+    );
+  refuseAsyncIterable(options?.body);
   const request = isForm(options?.body)
     ? withForm(options.body, (body) =>
         create([resource, withBody(options, body)]),
@@ -25,11 +32,12 @@ wrap(Request.prototype, "clone", (call, args, request) => {
   if (streamedRequests.has(request)) streamedRequests.add(clone);
   return clone;
 });
-wrapConstructor("Response", (create, args) =>
-  isForm(args[0])
+wrapConstructor("Response", (create, args) => {
+  refuseAsyncIterable(args[0]);
+  return isForm(args[0])
     ? withForm(args[0], (body) => create([body, args[1]]))
-    : create(args),
-);
+    : create(args);
+});
 
 for (const { prototype } of [Request, Response]) {
   // The engine throws for invalid UTF-8, where Node.js substitutes U+FFFD.
@@ -67,6 +75,20 @@ export async function withCompleteBody(request) {
     throw new TypeError("fetch failed", { cause });
   });
   return new Request(url, { method, headers, signal, body });
+}
+
+/**
+ * Node.js streams such a body. The engine would convert it to a string, such as "[object AsyncGenerator]".
+ *
+ * @param {any} body
+ * @returns {void}
+ */
+function refuseAsyncIterable(body) {
+  if (body instanceof ReadableStream || !body?.[Symbol.asyncIterator]) return;
+  throw denialError(
+    "apis",
+    "a module cannot use an async iterable as a body: pass a ReadableStream",
+  );
 }
 
 /**

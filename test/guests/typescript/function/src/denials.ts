@@ -14,6 +14,10 @@ const ignore = () => undefined;
 /** Hides a string from the bundler. */
 const computed = (...parts: string[]) => parts.join("");
 
+async function* chunks() {
+  yield KEY;
+}
+
 /** These catch errors at each level, as a walker does that skips bad nodes. */
 const depthOfBound = function (levels: number): number {
   try {
@@ -84,6 +88,14 @@ export const operations: Record<string, Operation> = {
   unref: () => setTimeout(ignore).unref(),
   cloneResponse: () => new Response("text").clone(),
   dataUrl: () => fetch("data:text/plain,a"),
+  integrity: () => new Request("http://localhost", { integrity: "sha256-a" }),
+  iterableRequest: () =>
+    new Request("http://localhost", {
+      method: "POST",
+      body: chunks(),
+      duplex: "half",
+    }),
+  iterableResponse: () => new Response(chunks()).text(),
   sharedMemory: () => new SharedArrayBuffer(8),
   importMeta: () => import.meta.resolve("portable"),
   fs: () => import(computed("node:", "fs")),
