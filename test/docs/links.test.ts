@@ -39,10 +39,19 @@ describe("docs/links", () => {
       .flatMap(linksOf)
       .map(({ target }) => target);
     const pages = committedFiles().filter((file) =>
-      /^docs\/(?!README|decisions).*\.md$/u.test(file),
+      /^docs\/(?!README|decisions|upgrading\/).*\.md$/u.test(file),
     );
 
     expect(pages.filter((page) => !listed.includes(page))).toEqual([]);
+  });
+
+  it("links to the older upgrade steps only from the upgrade page", () => {
+    const older = "docs/upgrading/older-builds.md";
+    const linking = committedFiles()
+      .filter((file) => file.endsWith(".md") && file !== older)
+      .filter((file) => linksOf(file).some(({ target }) => target === older));
+
+    expect(linking).toEqual(["docs/upgrading.md"]);
   });
 });
 
@@ -67,7 +76,9 @@ function linksOf(file: string): Link[] {
 }
 
 function pagesNamedIn(file: string): Link[] {
-  const links = textOf(file).matchAll(/(docs\/[\w/-]+\.md)(?:#([\w-]+))?/g);
+  // A URL may name a page of another project.
+  const text = textOf(file).replace(/https?:\/\/\S+/g, "");
+  const links = text.matchAll(/(docs\/[\w/-]+\.md)(?:#([\w-]+))?/g);
   return Array.from(links, ([link, target, anchor = ""]) => ({
     text: `${file}: ${link}`,
     target,
