@@ -44,7 +44,7 @@ describe("the CLI reference that docs/publishing.md links to", () => {
 });
 
 describe("the advice to use a printed step", () => {
-  it.each(["rolling-out", "upgrading", "publishing"])(
+  it.each(["rolling-out", "upgrading/older-builds", "publishing"])(
     "in docs/%s.md copies only the policy, and names what the step must keep",
     (page) => {
       const advice = textOf(`docs/${page}.md`)

@@ -172,7 +172,7 @@ async function refuseConflicts(folder: string): Promise<void> {
   if (await exists(join(folder, "wasmfn.py")))
     throw new FileError(
       "file-invalid",
-      `${folder} has wasmfn.py, the private SDK of an earlier template: expected a function that uses Crossplane's Python SDK; see the upgrade steps in docs/upgrading.md#upgrade-a-python-project-that-has-wasmfnpy`,
+      `${folder} has wasmfn.py, the private SDK of an earlier template: expected a function that uses Crossplane's Python SDK; see the upgrade steps in docs/upgrading/older-builds.md#upgrade-a-python-project-that-has-wasmfnpy`,
     );
   const module = join(folder, "module.py");
   if ((await exists(module)) && !/\brunner\b/u.test(await readFileText(module)))

@@ -67,7 +67,7 @@ describe("cli/module/build", () => {
         "wasmfn.py": "class Fatal(Exception): ...\n",
         build: "touch out/greeter.wasm\n",
       },
-      want: /has wasmfn\.py, the private SDK.*docs\/upgrading\.md#/u,
+      want: /has wasmfn\.py, the private SDK.*docs\/upgrading\/older-builds\.md#/u,
     },
     {
       name: "a TypeScript project with an early template's private SDK",
@@ -76,7 +76,7 @@ describe("cli/module/build", () => {
         "src/wasmfn.ts": "export {};\n",
         build: "touch out/greeter.wasm\n",
       },
-      want: /has src\/wasmfn\.ts, the private SDK.*docs\/upgrading\.md#/u,
+      want: /has src\/wasmfn\.ts, the private SDK.*docs\/upgrading\/older-builds\.md#/u,
     },
     { name: "a Go library", files: GO, want: "has no function" },
     {
