@@ -17,6 +17,12 @@ const computed = (...parts: string[]) => parts.join("");
 async function* chunks() {
   yield KEY;
 }
+/** The DOM's types have neither such a body nor `duplex`. */
+const iterableOptions = () => ({
+  method: "POST",
+  body: chunks() as unknown as BodyInit,
+  duplex: "half" as const,
+});
 
 /** These catch errors at each level, as a walker does that skips bad nodes. */
 const depthOfBound = function (levels: number): number {
@@ -89,13 +95,8 @@ export const operations: Record<string, Operation> = {
   cloneResponse: () => new Response("text").clone(),
   dataUrl: () => fetch("data:text/plain,a"),
   integrity: () => new Request("http://localhost", { integrity: "sha256-a" }),
-  iterableRequest: () =>
-    new Request("http://localhost", {
-      method: "POST",
-      body: chunks(),
-      duplex: "half",
-    }),
-  iterableResponse: () => new Response(chunks()).text(),
+  iterableRequest: () => new Request("http://localhost", iterableOptions()),
+  iterableResponse: () => new Response(iterableOptions().body).text(),
   sharedMemory: () => new SharedArrayBuffer(8),
   importMeta: () => import.meta.resolve("portable"),
   fs: () => import(computed("node:", "fs")),
