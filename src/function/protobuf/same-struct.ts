@@ -2,7 +2,7 @@ import { isDeepStrictEqual } from "node:util";
 
 import type { JsonObject } from "../../admission/index.js";
 import { FunctionError } from "../error.js";
-import { decodeStruct } from "./struct.js";
+import { decodeStruct, type StructRules } from "./struct.js";
 import type { Chunks, WireRange } from "./wire.js";
 import type { QuickCompare } from "./quick-compare.js";
 
@@ -11,6 +11,8 @@ export interface Part {
   readonly bytes: Uint8Array;
   readonly pieces: readonly WireRange[];
 }
+
+export const EMPTY_PART: Part = { bytes: new Uint8Array(), pieces: [] };
 
 /** The engine has already validated the response with a decoder that has this depth limit. */
 const maxDepth = 100;
@@ -63,14 +65,20 @@ export function sizeOf({ pieces }: Part): number {
 /**
  * Decodes a `google.protobuf.Struct`, in time and memory proportional to its size.
  * @param subject names the Struct in error messages
+ * @param rules may select some entries, and set another limit on their values
  * @throws FunctionError wire-malformed, input-unreadable
  */
-export function decodePart(struct: Part, subject: string): JsonObject {
+export function decodePart(
+  struct: Part,
+  subject: string,
+  rules: Partial<Pick<StructRules, "maxValues" | "select">> = {},
+): JsonObject {
   const maxValues = Math.floor(sizeOf(struct) / minValueBytes);
   return decodeStruct(struct.bytes, struct.pieces, {
     subject,
     maxDepth,
     maxValues,
+    ...rules,
   });
 }
 

@@ -5,11 +5,22 @@ import type {
   JsonObject,
 } from "../../admission/index.js";
 import { QuickCompare } from "../protobuf/quick-compare.js";
-import { decodePart, type Part } from "../protobuf/same-struct.js";
+import {
+  decodePart,
+  EMPTY_PART,
+  type Part,
+  sameStruct,
+} from "../protobuf/same-struct.js";
 import { secretReferenceOf } from "../state/object-header.js";
 import { bodyOf } from "../state/resource.js";
 import type { State } from "../state/state.js";
 import { editedField, sameExceptLabels } from "./edits.js";
+
+/** The limit on one resource's labels and annotations, with the other fields of it and its metadata. */
+const MAX_METADATA_VALUES = 5_000;
+
+const SUBJECT = "a desired resource";
+const HEAD_FIELDS = ["apiVersion", "kind", "metadata"];
 
 /** @param inResponse runs a read, and attributes its parse error to the module's response */
 export function createChangeReader(
@@ -25,10 +36,22 @@ export function createChangeReader(
   }
 
   return {
-    bodiesOf: (name) => ({
-      before: decodedBody(resourceIn(before, name)),
-      after: decodedBody(resourceIn(after, name)),
-    }),
+    keyMapsOf(name) {
+      const [old, now] = [bodyIn(before, name), bodyIn(after, name)];
+      return { before: decodeKeyMaps(old), after: decodeKeyMaps(now) };
+    },
+
+    bodiesOf(name) {
+      const [old, now] = [bodyIn(before, name), bodyIn(after, name)];
+      const fields = sameStruct(old, now, quick, "metadata")
+        ? HEAD_FIELDS
+        : [...HEAD_FIELDS, "spec"];
+      const decode = (body: Part) =>
+        decodePart(body, SUBJECT, {
+          select: (key) => (fields.includes(key) ? "all" : "none"),
+        });
+      return { before: decode(old), after: decode(now) };
+    },
 
     changesOnlyLabels(change) {
       const [old, now] = versionsOf(change);
@@ -62,8 +85,20 @@ function resourceIn(
   return name === null ? composite : resources.get(name);
 }
 
-function decodedBody(resource: Part | undefined): JsonObject {
-  return resource ? decodePart(bodyOf(resource), "a desired resource") : {};
+/** Returns an empty Struct for a resource that the state lacks. */
+function bodyIn(state: State, name: string | null): Part {
+  const resource = resourceIn(state, name);
+  return resource ? bodyOf(resource) : EMPTY_PART;
+}
+
+function decodeKeyMaps(body: Part): JsonObject {
+  return decodePart(body, `the metadata of ${SUBJECT}`, {
+    maxValues: MAX_METADATA_VALUES,
+    select(key) {
+      if (key === "metadata") return "some";
+      return key === "labels" || key === "annotations" ? "all" : "none";
+    },
+  });
 }
 
 function newSecretNamespace(old: Part | undefined, now: Part): string | null {

@@ -7,10 +7,12 @@ import { quoted } from "../../common/errors.js";
 import { FunctionError } from "../error.js";
 import { encodeStruct } from "../protobuf/encode-struct.js";
 import { mapEntryChunks } from "../protobuf/map-entry.js";
+import type { StructRules } from "../protobuf/struct.js";
 import { type Chunks, fieldChunks } from "../protobuf/wire.js";
 import {
   type ContextEntries,
   entryBytesOf,
+  readContext,
   type State,
   stateField,
 } from "../state/state.js";
@@ -26,11 +28,12 @@ import {
 import {
   chunksOf,
   decodePart,
+  EMPTY_PART,
   type Part,
   sameStruct,
   sizeOf,
 } from "../protobuf/same-struct.js";
-import { hideInStruct, restoreSecrets } from "./secrets.js";
+import { hideInStruct, mayHaveSecrets, restoreSecrets } from "./secrets.js";
 
 /**
  * Three versions of a request value: as Crossplane sent it, as the module received it, and as the
@@ -53,8 +56,6 @@ export interface PlannedPart {
   encode(): Chunks;
 }
 
-const EMPTY_PART: Part = { bytes: new Uint8Array(), pieces: [] };
-
 /**
  * Prepares the fields of the desired State for encoding. Unchanged resources keep the request's
  * bytes.
@@ -72,7 +73,7 @@ export function planDesired(
       returned: returned.composite,
     },
     isSame,
-    (before, after) => restoreResource(before, after, null, module),
+    (before, after) => restoreResource(before, after, null, module, quick),
   );
   const parts: PlannedPart[] = [
     {
@@ -105,7 +106,13 @@ export function planDesired(
         mapEntryChunks(
           stateField.resources,
           name,
-          restoreResource(present.original, present.returned, name, module),
+          restoreResource(
+            present.original,
+            present.returned,
+            name,
+            module,
+            quick,
+          ),
         ),
     });
   }
@@ -216,6 +223,7 @@ function restoreResource(
   returned: Part,
   name: string | null,
   module: string,
+  quick: QuickCompare,
 ): Chunks {
   const subject =
     name === null
@@ -239,12 +247,34 @@ function restoreResource(
         bytes.subarray(start, end),
       ]),
     );
-  const body = restoreStruct(before.body, after.body, subject, module);
+  // Secrets come first, or the comparison would confirm a guess of one.
+  const changesOnlyMetadata =
+    !mayHaveSecrets(before.body) &&
+    sameStruct(before.body, after.body, quick, "metadata");
+  const body = changesOnlyMetadata
+    ? withReturnedMetadata(before.body, after.body, subject)
+    : [encodeStruct(restoreStruct(before.body, after.body, subject, module))];
   return [
-    ...encodeResource([encodeStruct(body)], after.ready),
+    ...encodeResource(body, after.ready),
     ...detailFields(original.bytes, details),
     ...detailFields(returned.bytes, newDetails),
     ...chunksOf({ bytes: original.bytes, pieces: before.unknown }),
+  ];
+}
+
+/** Keeps the request's bytes of the other fields, so a label costs no decoding of those. */
+function withReturnedMetadata(
+  original: Part,
+  returned: Part,
+  subject: string,
+): Chunks {
+  const kept = [...readContext(original)].filter(([key]) => key !== "metadata");
+  const metadata = decodeReturned(returned, subject, (key) =>
+    key === "metadata" ? "all" : "none",
+  );
+  return [
+    ...kept.flatMap(([, entry]) => chunksOf(entry)),
+    encodeStruct(metadata),
   ];
 }
 
@@ -266,9 +296,13 @@ function restoreStruct(
  * Decodes a Struct from the module's response.
  * @throws FunctionError wire-malformed, also for NaN or deep nesting, which are bugs in the module
  */
-export function decodeReturned(struct: Part, subject: string): JsonObject {
+export function decodeReturned(
+  struct: Part,
+  subject: string,
+  select?: StructRules["select"],
+): JsonObject {
   try {
-    return decodePart(struct, subject);
+    return decodePart(struct, subject, { select });
   } catch (cause) {
     if (!(cause instanceof FunctionError)) throw cause;
     throw new FunctionError("wire-malformed", cause.message, { cause });

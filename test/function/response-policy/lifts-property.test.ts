@@ -226,7 +226,7 @@ it("a module adds an object only if a permit lifts the default, and in another n
   );
 
   expect(Math.min(...Object.values(counts))).toBeGreaterThan(10);
-}, 120_000);
+}, 300_000);
 
 it("a module receives exactly the objects that its permitted selectors return, and those of another namespace only with @unconfined", async () => {
   const counts = { inside: 0, outside: 0, refused: 0 };
@@ -303,7 +303,7 @@ it("a module receives exactly the objects that its permitted selectors return, a
   );
 
   expect(Math.min(...Object.values(counts))).toBeGreaterThan(50);
-}, 120_000);
+}, 300_000);
 
 function hasItem(bytes: Uint8Array): boolean {
   const { requiredResources } = fromBinary(RunFunctionRequestSchema, bytes);

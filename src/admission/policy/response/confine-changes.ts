@@ -14,18 +14,22 @@ import type { ChangeReader, DesiredChange } from "./desired-change.js";
 
 const action = "composeResource";
 
-/**
- * @param request builds the authorization request with the attributes that a policy reads
- * @throws AdmissionError compose-refused
- */
+/** How the check of the layers builds its authorization requests. */
+interface Requests {
+  /** Builds one with the attributes that a policy reads. */
+  readonly request: (
+    change: DesiredChange,
+    policy: CompiledPolicy,
+  ) => ComposeResourceRequest;
+  readonly endsTurn: () => boolean;
+}
+
+/** @throws AdmissionError compose-refused */
 export async function confineChanges(
   call: CheckedCall,
   changes: readonly DesiredChange[],
   reader: ChangeReader,
-  request: (
-    change: DesiredChange,
-    policy: CompiledPolicy,
-  ) => ComposeResourceRequest,
+  requests: Requests,
 ): Promise<void> {
   const { confinement } = call.layers;
   if (confinement === null) return;
@@ -44,7 +48,7 @@ export async function confineChanges(
   const tenantNamespace = call.step.namespace();
   await confine(call, confined, {
     action,
-    request,
+    ...requests,
     describe: (change, object) =>
       `composed ${actions[action].describe(outlineOf(change))}${otherNamespaceText(object)}`,
     objectOf: (change) =>
