@@ -26,7 +26,8 @@ export interface Case {
 }
 
 /** The default `limits.timeout` of a request. */
-export const TINY_TIMEOUT = "100ms";
+export const TINY_TIMEOUT_MS = 100;
+export const TINY_TIMEOUT = `${TINY_TIMEOUT_MS}ms`;
 
 /** The `limits.timeout` for modules that take milliseconds to start. */
 export const BIG_TIMEOUT = "10s";

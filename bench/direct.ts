@@ -4,16 +4,16 @@
  */
 import { createHash, randomBytes } from "node:crypto";
 import { readFile } from "node:fs/promises";
-import { availableParallelism } from "node:os";
 import { createInterface } from "node:readline";
 
+import { defaultEngineWorkers } from "../src/config/config.js";
 import { noMetrics } from "../src/runtime/noop.js";
 import { createEngine, type ModuleLease } from "../src/engine/index.js";
 import type { Logger, ModuleFile, RunEgress } from "../src/common/ports.js";
 import { createRequestScope } from "../src/common/request-scope.js";
 import type { DirectOptions } from "./direct-process.js";
 
-const MB = 1024 * 1024;
+const MIB = 1024 * 1024;
 const options = JSON.parse(process.argv[2] ?? "") as DirectOptions;
 
 const quiet: Logger = {
@@ -35,10 +35,10 @@ const engine = createEngine(
     cacheDir: options.cacheDir,
     artifactKey: randomBytes(32),
     trustCacheDir: true,
-    engineWorkers: Math.max(1, availableParallelism() - 1),
-    memoryLimitBytes: 512 * MB,
+    engineWorkers: defaultEngineWorkers(),
+    memoryLimitBytes: 512 * MIB,
     stackLimitBytes: 512 * 1024,
-    maxResponseBytes: 16 * MB,
+    maxResponseBytes: 16 * MIB,
     maxConcurrentRuns: 0,
     maxTotalRunMemoryBytes: 0,
     keepsIdleModules: true,
@@ -113,7 +113,7 @@ async function runOnce(
 ): Promise<void> {
   const limits = {
     timeoutMs: 10_000,
-    memoryBytes: 512 * MB,
+    memoryBytes: 512 * MIB,
     concurrency: null,
   };
   await engine.run(

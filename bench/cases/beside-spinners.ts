@@ -1,5 +1,6 @@
 import { requestFile, type Bench, type Case } from "../bench.js";
 import { requireAllOk } from "../load-client.js";
+import { loopFor, LOOPING_CALLS } from "../looping-calls.js";
 import { ascending, percentile } from "../percentile.js";
 import {
   startFunction,
@@ -8,7 +9,7 @@ import {
 } from "../../test/support/harness/server.js";
 import { formatRatio, formatUs, checkTarget, type Row } from "../table.js";
 
-const SPINNERS = 4;
+const SPIN_FOR_MS = 4000;
 
 /** The latency of sequential calls to a tiny module, alone and while four modules loop forever. */
 export const besideSpinners: Case = {
@@ -29,7 +30,7 @@ export const besideSpinners: Case = {
         percentile(alone, percent),
       ];
       return {
-        measurement: `tiny-v1 with ${SPINNERS} looping modules, p${percent}`,
+        measurement: `tiny-v1 with ${LOOPING_CALLS} looping modules, p${percent}`,
         result: formatUs(oursUs),
         baseline: `alone ${formatUs(aloneUs)}`,
         comparison: formatRatio(oursUs / aloneUs),
@@ -60,7 +61,8 @@ async function alternate(
     alone.push(...(await tinyCalls(bench, address, tiny, 500)));
     const [quick] = await Promise.all([
       tinyCalls(bench, address, tiny, 500),
-      spinners(bench, address, spin),
+      // This outlasts the measured calls.
+      loopFor(bench, address, spin, SPIN_FOR_MS + 1000),
     ]);
     beside.push(...quick);
   }
@@ -83,23 +85,4 @@ async function tinyCalls(
     maxDurationMs: SPIN_FOR_MS,
   });
   return requireAllOk(results)[0]?.samplesUs ?? [];
-}
-
-const SPIN_FOR_MS = 4000;
-
-/** Keeps four modules looping for at least as long as the measured calls can take. */
-async function spinners(
-  bench: Bench,
-  address: string,
-  requestFile: string,
-): Promise<void> {
-  await bench.client.load({
-    targets: [{ name: "spin", address, method: "v1", requestFile }],
-    rounds: 1,
-    roundCalls: 100_000,
-    warmupCalls: 0,
-    concurrency: SPINNERS,
-    deadlineMs: 10_000,
-    maxDurationMs: SPIN_FOR_MS + 1000,
-  });
 }

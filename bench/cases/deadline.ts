@@ -1,5 +1,4 @@
-import { availableParallelism } from "node:os";
-
+import { defaultEngineWorkers } from "../../src/config/config.js";
 import { requestFile, type Bench, type Case } from "../bench.js";
 import { percentile } from "../percentile.js";
 import { fatalIn } from "../response.js";
@@ -23,11 +22,10 @@ export const deadline: Case = {
     const file = await requestFile(bench, "spin", bench.guests.spin, {
       timeout: `${TIMEOUT_MS}ms`,
     });
-    const workers = Math.max(1, availableParallelism() - 1);
+    const workers = defaultEngineWorkers();
     const starting = startFunction({
       moduleDir: bench.moduleDir,
       cacheDir: `${bench.workDir}/deadline`,
-      flags: ["--engine-workers", workers.toString()],
     });
     return withServers([starting], async ([server]) => [
       ...rows(1, workers, await spin(bench, server, file, 1)),

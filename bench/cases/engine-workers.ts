@@ -1,78 +1,111 @@
-import { availableParallelism } from "node:os";
+import { copyFile } from "node:fs/promises";
 import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 
+import { defaultEngineWorkers } from "../../src/config/config.js";
+import { connectFunction } from "../../test/support/harness/client.js";
+import { PROGRAM } from "../../test/support/harness/command.js";
 import {
   type ServerProcess,
   startFunction,
   withServers,
 } from "../../test/support/harness/server.js";
 import {
+  BASELINE_PROGRAM,
   type Bench,
   BIG_TIMEOUT,
   type Case,
+  EXAMPLE_CONFIG,
   requestFile,
   TINY_TIMEOUT,
 } from "../bench.js";
-import { assemble } from "../guests.js";
+import { assemble, type Guest, variants } from "../guests.js";
 import { requireAllOk, type TargetResult } from "../load-client.js";
+import { loopFor, LOOPING_CALLS } from "../looping-calls.js";
 import { ascending, percentile } from "../percentile.js";
 import { cpuUs } from "../process-usage.js";
+import { runFunctionRequest } from "../request.js";
 import { fatalIn } from "../response.js";
 import { checkTarget, formatUs, ratioRow, type Row } from "../table.js";
+import { buildTemplate } from "../templates.js";
 
 type Requests = Readonly<Record<"busy" | "spin" | "tiny", string>>;
 /** One server's samples. Latencies are in microseconds. */
 type Samples = Record<
-  "cores" | "rate" | "tiny" | "busy" | "probe" | "spin",
+  "cores" | "rate" | "tiny" | "busy" | "probe" | "spin" | "compile",
   number[]
 >;
 
-/** As for the default number of workers. */
-const MAX_WORKERS = 4;
 const CALLERS = 16;
-const LOOPING_CALLS = 4;
 const PHASE_MS = 2_000;
 const PROBE_INTERVAL_MS = 50;
 const MIN_CORE_SHARE = 0.9;
-const MAX_LATENCY_RATIO = 1.25;
-const BASELINE = "by default";
+const MAX_COMPILE_RATIO = 2;
+const BASELINE = BASELINE_PROGRAM ? "baseline" : "one worker fewer";
 
 /**
- * Compares a worker on every core with the default, which leaves a core to the main thread: the
- * cores that a busy module uses, and the latency of healthy steps and probes beside looping modules.
+ * Compares the default, a worker on every core, with `BASELINE_PROGRAM`, or else with one worker
+ * fewer: the cores that a busy module uses, a cold compile beside it, and the latency of healthy steps
+ * and probes beside looping modules.
  */
 export const engineWorkers: Case = {
   name: "engine-workers",
   async run(bench) {
-    const workers = Math.min(availableParallelism(), MAX_WORKERS);
     const busy = await assemble(bench.moduleDir, "busy");
     const requests = {
       busy: await requestFile(bench, "busy", busy, { timeout: BIG_TIMEOUT }),
       spin: await requestFile(bench, "spin", bench.guests.spin),
       tiny: await requestFile(bench, "echo", bench.guests.echo),
     };
-    const starting = [[`--engine-workers=${workers}`], []].map((flags, index) =>
+    const cold = await coldModules(bench);
+    const workers = defaultEngineWorkers();
+    const fewer = [`--engine-workers=${Math.max(1, workers - 1)}`];
+    const sides = [
+      { program: PROGRAM, flags: [] },
+      BASELINE_PROGRAM
+        ? { program: BASELINE_PROGRAM, flags: [] }
+        : { program: PROGRAM, flags: fewer },
+    ];
+    const starting = sides.map(({ program, flags }, index) =>
       startFunction({
+        program,
         moduleDir: bench.moduleDir,
         cacheDir: join(bench.workDir, `engine-workers-${index}`),
-        flags,
+        flags: [...flags, "--incremental-compile=off"],
       }),
     );
     return await withServers(starting, async (servers) =>
-      rowsOf(workers, await alternate(bench, servers, requests)),
+      rowsOf(workers, await alternate(bench, servers, requests, cold)),
     );
   },
 };
+
+/** Copies of the TypeScript template, whose compile takes seconds. */
+async function coldModules(bench: Bench): Promise<Guest[]> {
+  const dir = await buildTemplate("typescript");
+  const guest = { name: "cold", path: "cold.wasm", sizeBytes: 0 };
+  const file = join(bench.moduleDir, guest.path);
+  await copyFile(join(dir, "out/greeter.wasm"), file);
+  return await variants(bench.moduleDir, guest, bench.quick ? 1 : 3);
+}
 
 async function alternate(
   bench: Bench,
   servers: readonly ServerProcess[],
   requests: Requests,
+  cold: readonly Guest[],
 ): Promise<Samples[]> {
   const sides = servers.map((server): [ServerProcess, Samples] => [
     server,
-    { cores: [], rate: [], tiny: [], busy: [], probe: [], spin: [] },
+    {
+      cores: [],
+      rate: [],
+      tiny: [],
+      busy: [],
+      probe: [],
+      spin: [],
+      compile: [],
+    },
   ]);
   for (const server of servers) {
     await load(bench, server, requests.busy, 1);
@@ -83,25 +116,48 @@ async function alternate(
     for (const [server, samples] of sides) {
       await saturate(bench, server, requests.busy, samples);
       for (const step of ["tiny", "busy"] as const) {
-        const [healthy, probes, [looping]] = await Promise.all([
+        const [healthy, probes, looping] = await Promise.all([
           load(bench, server, requests[step], 1),
           probe(server),
-          load(bench, server, requests.spin, LOOPING_CALLS),
+          loopFor(bench, server.address, requests.spin, PHASE_MS),
         ]);
         samples[step].push(...(requireAllOk(healthy)[0]?.samplesUs ?? []));
         samples.probe.push(...probes);
-        samples.spin.push(...timeoutLatencies(looping));
+        samples.spin.push(...looping);
       }
     }
+  for (const guest of cold)
+    for (const [server, { compile }] of sides)
+      compile.push(await compileBeside(bench, server, requests.busy, guest));
   return sides.map(([, samples]) => samples);
 }
 
-/** Throws unless the looping calls ran until their timeout. */
-function timeoutLatencies(result: TargetResult | undefined): readonly number[] {
-  const fatal = fatalIn(result?.firstResponse ?? new Uint8Array());
-  if (result === undefined || !fatal?.includes("timeout"))
-    throw new Error(`spin: expected a timeout, got ${fatal}`);
-  return result.samplesUs;
+/** Returns the time to a new module's first response, while a busy module fills every worker. */
+async function compileBeside(
+  bench: Bench,
+  server: ServerProcess,
+  busyRequest: string,
+  { path }: Guest,
+): Promise<number> {
+  const client = connectFunction(server.address);
+  const step = { modulePath: path, timeout: "30s", config: EXAMPLE_CONFIG };
+  const startedAtMs = performance.now();
+  const call = { elapsedUs: 0 };
+  const responding = client.call(runFunctionRequest(step)).finally(() => {
+    call.elapsedUs = (performance.now() - startedAtMs) * 1000;
+  });
+  const loading = (async () => {
+    while (call.elapsedUs === 0)
+      requireAllOk(await load(bench, server, busyRequest, CALLERS));
+  })();
+  try {
+    const [response] = await Promise.all([responding, loading]);
+    const fatal = fatalIn(response);
+    if (fatal !== null) throw new Error(`${path}: ${fatal}`);
+    return call.elapsedUs;
+  } finally {
+    client.close();
+  }
 }
 
 async function saturate(
@@ -177,6 +233,13 @@ function rowsOf(workers: number, sides: readonly Samples[]): Row[] {
       (rate) => `${rate.toFixed(0)} /s`,
       BASELINE,
     ),
+    ratioRow(
+      `${saturated}: a new module's first response`,
+      figures("compile", 50),
+      formatUs,
+      BASELINE,
+      MAX_COMPILE_RATIO,
+    ),
     ...(["tiny", "busy"] as const).flatMap((step) =>
       [50, 99].map((percent) =>
         ratioRow(
@@ -184,7 +247,6 @@ function rowsOf(workers: number, sides: readonly Samples[]): Row[] {
           figures(step, percent),
           formatUs,
           BASELINE,
-          MAX_LATENCY_RATIO,
         ),
       ),
     ),

@@ -42,6 +42,10 @@ const maxEngineWorkers = 1_024;
 /** A tenant may occupy every worker, and a pod without a CPU limit sees all of its node's cores. */
 const maxDefaultEngineWorkers = 4;
 
+export function defaultEngineWorkers(): number {
+  return Math.min(availableParallelism(), maxDefaultEngineWorkers);
+}
+
 /** The parsed and validated flags. Sizes are in bytes, times in milliseconds. */
 export interface Config {
   readonly address: { readonly host: string | null; readonly port: number };
@@ -371,10 +375,7 @@ export function configFrom(command: Command, env: Environment): Config {
     snapshots: required("snapshots", parseOnOff),
     engineWorkers:
       optional("engine-workers", parseInteger(1, maxEngineWorkers)) ??
-      Math.max(
-        1,
-        Math.min(availableParallelism() - 1, maxDefaultEngineWorkers),
-      ),
+      defaultEngineWorkers(),
     enableMemoryCache: required("enable-memory-cache", parseBoolean),
     maxCachedModules: required("max-cached-modules", parseInteger(0)),
     maxCachedCodeBytes: required("max-cached-code-size", unboundedOrSize).bytes,

@@ -73,7 +73,7 @@ export const flags = [
   { name: "fast-first-compile", env: "FAST_FIRST_COMPILE", default: "false", unit: null, group: "Limits", help: "shorten the cold start of a large module: compile it first with a faster, less mature compiler, then again with optimization. Discouraged: that compiler, Winch, has had sandbox escapes. Use --own-repository or precompiled code instead" },
   { name: "incremental-compile", env: "INCREMENTAL_COMPILE", default: "on", unit: "on|off", group: "Limits", help: "reuse compiled code across versions of a large module from the same repository" },
   { name: "snapshots", env: "SNAPSHOTS", default: "on", unit: "on|off", group: "Limits", help: "start runs of Go modules from a snapshot taken after initialization" },
-  { name: "engine-workers", env: "ENGINE_WORKERS", default: null, unit: "n", group: "Limits", help: "number of threads that run modules. Defaults to the number of cores minus one, from 1 to 4" },
+  { name: "engine-workers", env: "ENGINE_WORKERS", default: null, unit: "n", group: "Limits", help: "number of threads that run modules. Defaults to the number of cores, up to 4" },
   { name: "egress-max-requests", env: "EGRESS_MAX_REQUESTS", default: "100", unit: "n", group: "Egress", help: "maximum HTTP requests per run, including redirects; a module chosen by module.from may make at most 16" },
   { name: "egress-rate-limit-per-minute", env: "EGRESS_RATE_LIMIT_PER_MINUTE", default: "0", unit: "n", group: "Egress", help: "maximum HTTP requests per minute across all runs of one module; 0 is unlimited" },
   { name: "egress-rate-limit-burst", env: "EGRESS_RATE_LIMIT_BURST", default: "0", unit: "n", group: "Egress", help: "burst size of the egress rate limit; 0 uses the per-minute limit" },

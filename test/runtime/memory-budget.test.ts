@@ -184,8 +184,8 @@ describe("memory budget", () => {
 
   it.each([
     { cores: 1, workers: 1 },
-    { cores: 2, workers: 1 },
-    { cores: 4, workers: 3 },
+    { cores: 2, workers: 2 },
+    { cores: 4, workers: 4 },
   ])("has $workers engine workers for $cores cores", ({ cores, workers }) => {
     vi.spyOn(os, "availableParallelism").mockReturnValue(cores);
     syncBuiltinESMExports();

@@ -4,8 +4,9 @@ use std::sync::OnceLock;
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
-/// Below everything the server does.
-const NICENESS: i32 = 10;
+/// Only a little below the server, whose workers may fill every core. Beside one of them, a compiler
+/// thread gets two fifths of the core.
+const NICENESS: i32 = 2;
 /// Makes the out-of-memory killer choose the compiler before the server, whose score a kubelet sets to
 /// up to 999. Since Kubernetes 1.28 on cgroup v2, it then kills the whole container anyway, unless the
 /// node sets `singleProcessOOMKill`. [`limit_memory`] is what protects the server.

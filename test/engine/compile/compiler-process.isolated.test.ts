@@ -8,6 +8,7 @@ import {
   readFileSync,
   statSync,
 } from "node:fs";
+import { getPriority } from "node:os";
 import { dirname, join } from "node:path";
 
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
@@ -542,7 +543,8 @@ describe("engine/compile/compiler-process start", () => {
         readFileSync(`/proc/${pidOf(join(dir, "a"))}/${file}`, "utf8");
 
       await until(() => procFile("oom_score_adj") === "1000\n");
-      await until(() => procFile("stat").split(" ")[18] === "10");
+      const niceness = Math.min(getPriority() + 2, 19);
+      await until(() => getPriority(pidOf(join(dir, "a"))) === niceness);
 
       closing.abort();
       await running;
