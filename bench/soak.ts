@@ -190,7 +190,7 @@ async function spreadCalls(
         reportedMs = nowMs;
         const perSecond = (spread.calls * 1000) / (nowMs - startedMs);
         progress(
-          `${spread.calls} of ${options.calls} calls, ${perSecond.toFixed(0)} /s, ${swaps()} swaps, ${resident.latestMb().toFixed(0)} MB`,
+          `${spread.calls} of ${options.calls} calls, ${perSecond.toFixed(0)} /s, ${swaps()} swaps, ${resident.latestMb().toFixed(0)} MiB`,
         );
       }
       const outcome = await load({

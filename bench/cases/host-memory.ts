@@ -112,13 +112,13 @@ export const burstMemory: Case = {
       return [
         {
           measurement: `resident set 10 s after ${BURSTS} bursts of ${BURST_CALLS} concurrent requests of 3 MB`,
-          result: `${residentMb.toFixed(0)} MB`,
-          baseline: `peak ${peakMb.toFixed(0)} MB`,
+          result: `${residentMb.toFixed(0)} MiB`,
+          baseline: `peak ${peakMb.toFixed(0)} MiB`,
           comparison: "",
           target: checkTarget(residentMb, {
             kind: "at-most",
             limit: 400,
-            unit: "MB",
+            unit: "MiB",
           }),
         },
       ];
@@ -208,13 +208,13 @@ async function measureReturn(
     const afterMb = anonymousMb(server.pid);
     return {
       measurement: `anonymous memory ${RETURN_SECONDS} s after ${calls} ${what}`,
-      result: `${afterMb.toFixed(0)} MB`,
-      baseline: `${beforeMb.toFixed(0)} MB before, peak ${peakMb.toFixed(0)} MB`,
+      result: `${afterMb.toFixed(0)} MiB`,
+      baseline: `${beforeMb.toFixed(0)} MiB before, peak ${peakMb.toFixed(0)} MiB`,
       comparison: "",
       target: checkTarget(afterMb - beforeMb, {
         kind: "at-most",
         limit: MARGIN_MB,
-        unit: "MB growth",
+        unit: "MiB growth",
       }),
     };
   } finally {
@@ -259,13 +259,13 @@ async function measure(
       after.peakMb - Math.min(before.residentMb, after.residentMb);
     return {
       measurement: `peak growth: ${scenario.what}`,
-      result: `${growthMb.toFixed(0)} MB`,
-      baseline: `${before.residentMb.toFixed(0)} MB before, ${after.residentMb.toFixed(0)} MB 3 s after`,
+      result: `${growthMb.toFixed(0)} MiB`,
+      baseline: `${before.residentMb.toFixed(0)} MiB before, ${after.residentMb.toFixed(0)} MiB 3 s after`,
       comparison: "",
       target: checkTarget(growthMb, {
         kind: "at-most",
         limit: limitsMb + MARGIN_MB,
-        unit: "MB",
+        unit: "MiB",
       }),
     };
   } finally {

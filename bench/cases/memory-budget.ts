@@ -96,13 +96,13 @@ export const responseMemory: Case = {
       });
       rows.push({
         measurement: `peak anonymous memory with 250 responses of 3.5 MB`,
-        result: `${peakMb.toFixed(0)} MB`,
+        result: `${peakMb.toFixed(0)} MiB`,
         baseline: `--memory-budget=${budget}`,
         comparison: "",
         target: checkTarget(peakMb, {
           kind: "at-most",
           limit: 500,
-          unit: "MB",
+          unit: "MiB",
         }),
       });
     }
@@ -191,7 +191,7 @@ async function peakRow(
     const { size } = await stat(join(bench.moduleDir, "budget-go.wasm"));
     return {
       measurement: `peak anonymous memory; Go (${Math.round(size / 1e6)} MB) ${outcome}`,
-      result: `${peakMb.toFixed(0)} MB`,
+      result: `${peakMb.toFixed(0)} MiB`,
       baseline: `--memory-budget=${budgetMb}`,
       comparison: formatRatio(peakMb / budgetMb),
       target: checkTarget(peakMb / budgetMb, {
@@ -237,7 +237,7 @@ async function compileLarge(
 
 /**
  * Each burst has 3.5 MB requests whose responses are cached, runs that fill every slot, runs that
- * fill 512 MB, and a small module that takes much memory to compile.
+ * fill 512 MiB, and a small module that takes much memory to compile.
  */
 async function sendBursts(
   bench: Bench,

@@ -36,8 +36,8 @@ export const memory: Case = {
         const growth = (afterMb / beforeMb - 1) * 100;
         const row: Row = {
           measurement: `resident set after ${totalCalls} calls over ${DIGESTS} digests`,
-          result: `${afterMb.toFixed(0)} MB`,
-          baseline: `after 10% of the calls ${beforeMb.toFixed(0)} MB`,
+          result: `${afterMb.toFixed(0)} MiB`,
+          baseline: `after 10% of the calls ${beforeMb.toFixed(0)} MiB`,
           comparison: `${growth.toFixed(1)} %`,
           target: checkTarget(growth, {
             kind: "at-most",

@@ -8,7 +8,7 @@ import { runFunctionRequest } from "../request.js";
 import { shuffleMaps } from "../shuffle-maps.js";
 import { formatUs, checkTarget, type Row } from "../table.js";
 
-const MB = 1024 * 1024;
+const MIB = 1024 * 1024;
 
 /** The cost of a response cache key, and how much of it is on the event loop. */
 export const requestHash: Case = {
@@ -16,13 +16,13 @@ export const requestHash: Case = {
   async run(): Promise<Row[]> {
     const settings = {
       engineWorkers: 1,
-      stackLimitBytes: MB,
-      memoryLimitBytes: MB,
+      stackLimitBytes: MIB,
+      memoryLimitBytes: MIB,
       poolSlots: 1,
       quickCompiles: false,
       artifactKey: randomBytes(32),
       trustCacheDir: false,
-      maxResponseBytes: MB,
+      maxResponseBytes: MIB,
     };
     const ignore = (): void => undefined;
     const engine = new (loadAddon().NativeEngine)(
@@ -46,10 +46,10 @@ export const requestHash: Case = {
     }
     engine.close();
     const perMb = (samples: number[]): number =>
-      percentile(ascending(samples), 50) / (request.length / MB);
+      percentile(ascending(samples), 50) / (request.length / MIB);
     return [
       {
-        measurement: "response cache key per MB of request, p50",
+        measurement: "response cache key per MiB of request, p50",
         result: formatUs(perMb(totalMs) * 1000),
         baseline: `on the event loop ${formatUs(perMb(blockedMs) * 1000)}`,
         comparison: "",

@@ -71,8 +71,8 @@ export function soakReport(
     reloadRow("operator policy", figures.policy, swaps),
     {
       measurement: "resident set, last quarter",
-      result: `${growth.lastMb.toFixed(0)} MB`,
-      baseline: `first quarter ${growth.firstMb.toFixed(0)} MB`,
+      result: `${growth.lastMb.toFixed(0)} MiB`,
+      baseline: `first quarter ${growth.firstMb.toFixed(0)} MiB`,
       comparison: `${growth.percent.toFixed(1)} %`,
       target: checkTarget(
         growth.percent,
