@@ -31,12 +31,11 @@ class IgnoreRules:
         """Whether Git or Docker ignores an absolute path, or a folder that has it."""
         if not path.is_relative_to(self._root):
             return path.is_file() and _rules_of(path.parent).ignores(path)
-        inner = path.parents[: len(path.parts) - len(self._root.parts)]
-        if self._by_git is None:
-            is_ignored = self._matches(".gitignore", [*inner, *self._outer], path)
-        else:
-            is_ignored = not self._by_git.isdisjoint([path, *inner])
-        return is_ignored or self._matches(".dockerignore", self._contexts, path)
+        return self._git_ignores(path) or self._docker_ignores(path)
+
+    def only_docker_ignores(self, path: Path) -> bool:
+        """Whether a path below the root is a source that stays out of the image."""
+        return self._docker_ignores(path) and not self._git_ignores(path)
 
     def ignored_names(self, names: set[str]) -> set[str]:
         """Returns the file names that Git or Docker ignores in any folder."""
@@ -52,6 +51,15 @@ class IgnoreRules:
         )
         paths = os.fsdecode(result.stdout).split("\0")
         return ignored | {path.removeprefix("index/") for path in paths}
+
+    def _git_ignores(self, path: Path) -> bool:
+        inner = path.parents[: len(path.parts) - len(self._root.parts)]
+        if self._by_git is None:
+            return self._matches(".gitignore", [*inner, *self._outer], path)
+        return not self._by_git.isdisjoint([path, *inner])
+
+    def _docker_ignores(self, path: Path) -> bool:
+        return self._matches(".dockerignore", self._contexts, path)
 
     def _matches(self, name: str, folders: list[Path], path: Path) -> bool:
         for folder in folders:

@@ -35,7 +35,7 @@ class Selection:
         self.shared: list[Path] = []
         # The omitted files. A hidden or ignored folder stands for those in it.
         self.local: set[Path] = set()
-        # The same, but with each file of an ignored folder.
+        # Each omitted file that the function's image may have.
         self.omitted: list[Path] = []
         self._root = root.resolve()
         self._rules = IgnoreRules(self._root)
@@ -80,8 +80,9 @@ class Selection:
                 self._visit(child, (*parents, target), local)
 
     def _omit(self, file: Path, local: Path) -> None:
-        self.omitted.append(file)
         self.local.add(local)
+        if not self._rules.only_docker_ignores(self._root / file):
+            self.omitted.append(file)
 
     def _is_local_copy(self, file: Path) -> bool:
         """Whether the file's original is omitted, or else a rule ignores its name."""

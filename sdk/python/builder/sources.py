@@ -63,10 +63,24 @@ def stage(layout: Layout, folder: Path) -> Omitted:
         if not copy.exists():
             copy.parent.mkdir(parents=True, exist_ok=True)
             shutil.copy2(file, copy)
+    foreign = _foreign_output()
+    local = selection.local | {Path(*file.parts[:2]) for file in foreign}
     return Omitted(
-        local=[prefix / file for file in sorted(selection.local)],
-        files=[prefix / file for file in selection.omitted],
+        local=[prefix / file for file in sorted(local)],
+        files=[prefix / file for file in selection.omitted + foreign],
     )
+
+
+def _foreign_output() -> list[Path]:
+    """Returns the files that other tools have written to the build's output folder."""
+    return [
+        file
+        for file in Path("out").rglob("*")
+        if file.is_file()
+        and not any(part.startswith(".") for part in file.parts)
+        and file.suffix != ".wasm"
+        and file.name != "wasmfn.yaml"
+    ]
 
 
 def hints(failure: str) -> Iterator[str]:

@@ -17,7 +17,13 @@ from wasmfn_denials import Denial
 from wasmfn_missing_files import ACCESSORS
 
 # These list folders only to find modules, or the metadata of installed packages.
-_SEARCHERS = ("importlib.metadata", "importlib_metadata", "pkg_resources", "wasmfn_")
+_SEARCHERS = (
+    "importlib.metadata",
+    "importlib_metadata",
+    "pkg_resources",
+    "wasmfn_files",
+    "wasmfn_imports",
+)
 
 
 def install() -> None:
@@ -29,33 +35,41 @@ def install() -> None:
 def _checked(list_folder: Callable[..., Any]) -> Any:
     def wrapper(path: Any = None) -> Any:
         if isinstance(path, str | bytes | os.PathLike):
-            denial = _denial(os.path.abspath(os.fsdecode(path)))
-            if denial and _is_for_function(sys._getframe().f_back):
+            caller = _caller(sys._getframe().f_back)
+            denial = _denial(os.path.abspath(os.fsdecode(path)), caller)
+            if denial and not caller.startswith(_SEARCHERS):
                 wasmfn_denials.report(denial)
         return list_folder(path)
 
     return wrapper
 
 
-def _denial(folder: str) -> Denial | None:
-    shown = wasmfn_frames.shown_path(f"{folder}/") or "./"
-    if names := wasmfn_build.MISSING_ENTRIES.get(folder):
+def _denial(folder: str, caller: str) -> Denial | None:
+    names = wasmfn_build.MISSING_ENTRIES.get(folder, [])
+    if caller == "pkgutil":
+        # It looks only for modules and packages.
+        names = [name for name in names if name.endswith(".py") or "." not in name]
+    if names:
         return Denial(
             "files",
-            f"the listing of {shown} lacks {names[0]}, which the build omits because "
-            "it is ignored: stop ignoring it, or delete it",
+            f"the listing of {_shown(folder)} lacks {names[0]}, which the build omits "
+            "because it is ignored: stop ignoring it, or delete it",
         )
     if folder in wasmfn_build.PROJECT_MOUNTS and wasmfn_log.is_connected():
         return Denial(
             "files",
-            f"only top-level code can list {shown}, because it is not a package: "
-            "move the files into the function's package",
+            f"only top-level code can list {_shown(folder)}, because it is not a "
+            "package: move the files into the function's package",
         )
     return None
 
 
-def _is_for_function(frame: FrameType | None) -> bool:
-    """Whether the code that asked for the listing may compose from it."""
+def _shown(folder: str) -> str:
+    return wasmfn_frames.shown_path(f"{folder}/") or "./"
+
+
+def _caller(frame: FrameType | None) -> str:
+    """Returns the name of the module that asked for the listing."""
     while frame and wasmfn_frames.package(frame) in ACCESSORS:
         frame = frame.f_back
-    return not (frame and str(frame.f_globals.get("__name__")).startswith(_SEARCHERS))
+    return str(frame.f_globals.get("__name__")) if frame else ""

@@ -17,7 +17,7 @@ import {
 import { startSharedEngine } from "../engine.js";
 
 /** The function evaluates the expression in the variable LISTING. */
-const FUNCTION = `import glob, importlib.metadata, importlib.resources, os, pathlib, pkgutil
+const FUNCTION = `import asyncio, glob, importlib.metadata, importlib.resources, os, pathlib, pkgutil
 from crossplane.function import response
 HERE = pathlib.Path(__file__).parent
 # This lists the project's folder, which has an ignored file.
@@ -26,13 +26,17 @@ class FunctionRunner:
     async def RunFunction(self, req, _):
         rsp = response.to(req)
         names = eval(compile(os.environ["LISTING"], __file__, "eval"))
+        if asyncio.iscoroutine(names):
+            names = await names
         response.normal(rsp, " ".join(sorted(map(str, names))))
         return rsp
 `;
 const FILES = {
   "requirements.txt": "crossplane-function-sdk-python",
-  ".gitignore": "*.gen.*\n*.pyc\nbuilt/\n",
+  ".gitignore": "*.gen.*\n*.pyc\nbuilt/\n*_local.py\n",
+  ".dockerignore": "**/*.md\n**/dashboard.*\n",
   "report.gen.xml": "",
+  "out/charts/values.json": "",
   "function/__init__.py": "",
   "function/fn.py": FUNCTION,
   "function/manifests/bucket.json": "",
@@ -41,7 +45,10 @@ const FILES = {
   "function/nested/charts/chart.json": "",
   "function/plugins/built/models.py": "",
   "function/plugins/built/schema.json": "",
+  "function/hooks/one.py": "",
+  "function/hooks/two_local.py": "",
   "function/clean/.env": "",
+  "function/clean/README.md": "",
   "function/clean/old.pyc": "",
   "function/clean/probe.c": "",
   "function/clean/bucket.json": "",
@@ -92,11 +99,13 @@ describe.skipIf(missingPythonTools())("sdk/python/listings", () => {
     ['os.walk(HERE / "nested")', "function/nested/charts/ lacks only"],
     ['(HERE / "nested/charts/only").glob("*")', "function/nested/charts/only"],
     ['[(HERE / "nested/charts/only").is_dir()]', "function/nested/charts/only"],
+    ['asyncio.to_thread(os.listdir, HERE / "manifests")', MANIFESTS],
     [
-      'pkgutil.iter_modules([f"{HERE}/plugins/built"])',
-      "function/plugins/built/ lacks schema.json",
+      'pkgutil.iter_modules([f"{HERE}/hooks"])',
+      "function/hooks/ lacks two_local.py",
     ],
-    ['HERE.parent.glob("*.xml")', "./ lacks report.gen.xml"],
+    ['HERE.parent.glob("*.xml")', "./ lacks out"],
+    ['HERE.parent.glob("out/charts/*")', "out/charts"],
   ])("reports a denial for %s", async (expression, reason) => {
     expect((await evaluate(expression)).denials).toMatchObject([
       { feature: "files", reason: expect.stringContaining(reason) },
@@ -106,6 +115,10 @@ describe.skipIf(missingPythonTools())("sdk/python/listings", () => {
   it.each([
     ['os.listdir(HERE / "clean")', "bucket.json probe.c"],
     ['os.listdir(HERE / "plugins")', "built"],
+    [
+      '[each.name for each in pkgutil.iter_modules([f"{HERE}/plugins/built"])]',
+      "models",
+    ],
     ['[(HERE / "manifests/bucket.json").exists()]', "True"],
   ])("allows %s", async (expression, message) => {
     expect(await evaluate(expression)).toEqual({ message, denials: [] });
