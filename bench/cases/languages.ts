@@ -43,6 +43,13 @@ const TEMPLATES: readonly Template[] = [
     limits: { 10: 4, 50: 3 },
   },
   {
+    name: "python-read-all",
+    language: "python",
+    overlay: "python-read-all",
+    native: "python",
+    limits: { 10: 4, 50: 3 },
+  },
+  {
     name: "typescript",
     language: "typescript",
     native: "typescript",
@@ -187,7 +194,7 @@ function row(
   [moduleUs, nativeUs]: readonly [number, number],
   [wasm, baseline]: readonly [Side, Side],
 ): Row {
-  const peak = ({ pid }: Side) => `${memoryOf(pid).peakMb.toFixed(0)} MB`;
+  const peak = ({ pid }: Side) => `${memoryOf(pid).peakMb.toFixed(0)} MiB`;
   const ratio = moduleUs / nativeUs;
   const limit = limits[count];
   return {

@@ -47,7 +47,9 @@ def _linker(engine: wasmtime.Engine, compiled: component.Component) -> component
     linker.add_wasi_http()
     linker.allow_shadowing = True
     with linker.root() as root:
+        # Top-level code calls neither of these.
         root.add_func("log", lambda *_: None)
+        root.add_func("struct-to-json", lambda *_: None)
         for name in compiled.type.imports(engine):
             if name.startswith("wasi:http/outgoing-handler@"):
                 with root.add_instance(name) as handler:

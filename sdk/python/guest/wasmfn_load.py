@@ -30,6 +30,7 @@ import wasmfn_patches
 import wasmfn_random
 import wasmfn_source_check
 import wasmfn_ssl
+import wasmfn_structs
 import wasmfn_unused
 import wasmfn_variables
 
@@ -75,6 +76,7 @@ def _load() -> tuple[Any, ModuleType]:
     wasmfn_httpx.install()
     wasmfn_unused.install()
     _check_extensions()
+    wasmfn_structs.install()
     wasmfn_log.install()
     wasmfn_variables.install()
     wasmfn_missing.install()

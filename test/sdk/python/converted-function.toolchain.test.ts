@@ -199,6 +199,15 @@ describe.skipIf(missingPythonTools())("sdk/python/converted-function", () => {
     );
   });
 
+  it("converts Structs in the runtime, with protobuf's own values and order of keys", async () => {
+    const result = await probe("struct_to_dict", { seed: 163, count: 300 });
+
+    expect(result).toEqual({
+      found: [],
+      converted: expect.toSatisfy((count: number) => count > 550),
+    });
+  });
+
   // The linker silently skips a component of another shape, which costs about 3 ms per call.
   it(
     "is linked statically when it is optimized",

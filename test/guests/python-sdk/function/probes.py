@@ -34,6 +34,8 @@ import yaml
 from google.protobuf import struct_pb2
 from google.protobuf.internal import api_implementation
 
+from function import structs
+
 try:
     import socket
 except ImportError:
@@ -98,6 +100,10 @@ def protobuf():
     numbers.values.clear()
     numbers.Clear()
     return [api_implementation.Type(), reversed_numbers, len(numbers)]
+
+
+def struct_to_dict(seed, count):
+    return structs.differences(seed, count)
 
 
 def optional_extension():
