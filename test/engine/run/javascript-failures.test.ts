@@ -36,6 +36,7 @@ describe("engine/run/javascript-failures", () => {
   });
 
   it.each([
+    "function 6895 < function 4583 < function 3806 < run",
     "function 7493 < function 5221 < function 4444 < run",
     "function 7290 < function 5168 < function 4448 < run",
   ])("names the heap after a trap without output in %s", (backtrace) => {

@@ -393,6 +393,7 @@ describe("sdk/typescript/conversion: a function on the official SDK", () => {
       ["unicodeProperty", "apis", "Unicode property"],
       ["generateKey", "apis", "generateKey"],
       ["aesKey", "apis", "Web Crypto"],
+      ["aesCbcKey", "apis", "AES-CBC"],
       ["ed25519Key", "apis", "Ed25519"],
       ["ecdsaKey", "apis", "ECDSA"],
       ["formFile", "apis", "formData"],
@@ -403,7 +404,6 @@ describe("sdk/typescript/conversion: a function on the official SDK", () => {
       ["isUtf8", "apis", "isUtf8"],
       ["textStream", "apis", "TextDecoderStream"],
       ["unref", "apis", "unref"],
-      ["cloneResponse", "apis", "clone"],
       ["dataUrl", "apis", "data: URL"],
       ["integrity", "apis", "integrity"],
       ["iterableRequest", "apis", "async iterable"],
@@ -617,6 +617,8 @@ describe("sdk/typescript/conversion: a function on the official SDK", () => {
       ["/text/efbbbf22e422", { probe: "readJson" }],
       ["/gzip", { probe: "readJson" }],
       ["/gzip", { probe: "cancelBody" }],
+      ["/gzip", { probe: "readClone" }],
+      ["/text/61?charset=utf-8", { probe: "readClone" }],
     ])("reads %s with %j as Node.js does", async (path, options) => {
       const input = {
         probe: "readResponse",
@@ -630,7 +632,7 @@ describe("sdk/typescript/conversion: a function on the official SDK", () => {
       );
     });
 
-    it("quotes the boundary of a form, which may have a slash", async () => {
+    it("gives a form a boundary that needs no quotes", async () => {
       const input = { probe: "postForms", url: `${servers.http}/echo` };
       const egress = openLoopback(rigs, servers.http);
       servers.requests.length = 0;
@@ -640,9 +642,10 @@ describe("sdk/typescript/conversion: a function on the official SDK", () => {
       expect(
         servers.requests.flatMap(({ headers }) => headers["content-type"]),
       ).toEqual(
-        boundaries.map((each) => `multipart/form-data; boundary="${each}"`),
+        boundaries.map((each) => `multipart/form-data; boundary=${each}`),
       );
       expect(boundaries).toHaveLength(3);
+      expect(boundaries.join("")).not.toMatch(/[/=]/u);
     });
 
     it("fails a request whose body stream fails", async () => {

@@ -155,7 +155,7 @@ export function describeFailures(probes: Probes): void {
         probes.inModule({ probe: "neverSettles" }),
       );
 
-      expect(detail).toContain("function 5181 < function 4444 < run");
+      expect(detail).toContain("function 4541 < function 3806 < run");
     });
 
     it("rejects a failed fetch with the error of Node.js and the caller's line", async () => {

@@ -4,7 +4,6 @@ import { addCallerStack } from "./errors.js";
 import { wrap, wrapConstructor } from "./wrap.js";
 
 const FORM_TYPE = "application/x-www-form-urlencoded;charset=UTF-8";
-const ENGINE_BOUNDARY = /=(--StarlingMonkeyFormBoundary.+)/;
 
 /** @type {WeakSet<Request>} */
 const streamedRequests = new WeakSet();
@@ -40,18 +39,6 @@ wrapConstructor("Response", (create, args) => {
 });
 
 for (const { prototype } of [Request, Response]) {
-  // The engine throws for invalid UTF-8, where Node.js substitutes U+FFFD.
-  wrap(prototype, "text", async (_call, _args, message) =>
-    new TextDecoder().decode(await message.arrayBuffer()),
-  );
-  wrap(prototype, "json", (_call, _args, message) =>
-    message.text().then(JSON.parse),
-  );
-  // The engine omits the type.
-  wrap(prototype, "blob", async (_call, _args, message) => {
-    const type = message.headers.get("content-type") ?? "";
-    return new Blob([await message.arrayBuffer()], { type });
-  });
   // The engine replaces each byte of a file with its digits.
   wrap(prototype, "formData", async (call, args) => {
     const form = /** @type {FormData} */ (await call(args));
@@ -127,9 +114,5 @@ function withForm(form, create) {
   }
   const copy = new FormData();
   for (const [name, value] of form) copy.append(name, value);
-  const message = create(copy);
-  // The boundary is base64, and a parameter with a slash needs quotes.
-  const type = message.headers.get("content-type") ?? "";
-  message.headers.set("content-type", type.replace(ENGINE_BOUNDARY, '="$1"'));
-  return message;
+  return create(copy);
 }

@@ -60,8 +60,20 @@ wrap(globalThis, "fetch", async (call, args) => {
   const hasBody = response.body && request.method !== "HEAD";
   if (isAws || !hasBody || !/gzip|deflate|br/.test(coding)) return response;
   const decoded = new Response(await decompress(response, coding), response);
-  return Object.defineProperty(decoded, "url", { value: url });
+  return withUrl(decoded, url);
 });
+wrap(Response.prototype, "clone", (call, args, response) =>
+  withUrl(/** @type {Response} */ (call(args)), response.url),
+);
+
+/**
+ * @param {Response} response
+ * @param {string} url which the constructor cannot set
+ * @returns {Response}
+ */
+function withUrl(response, url) {
+  return Object.defineProperty(response, "url", { value: url });
+}
 
 /**
  * A failure is a denial, because Node.js knows more formats, and ignores a body that is not read.

@@ -1,26 +1,14 @@
-/**
- * Makes Web Crypto give the results of Node.js, or a denial.
- *
- * The engine keeps the address of its binary arguments while the garbage collector may move or free them, and a key's
- * for good: https://github.com/bytecodealliance/StarlingMonkey/pull/342 and pull/366.
- */
-import { Buffer } from "buffer/index.js";
-
+/** Makes Web Crypto give the results of Node.js, or a denial. */
 import { denialError } from "../denials.js";
 import { wrap } from "./wrap.js";
 
-/** For the first, the engine's error is that of an unknown name. The others trap. */
+/** For these, the engine traps, reports an unknown name, or has not been compared with Node.js. */
 const MISSING_ALGORITHM =
-  /^(?:(?:Ed|X)(?:25519|448)|ECDSA|RSASSA-PKCS1-v1_5)$/i;
-/** The garbage collector moves the contents of an ArrayBuffer only if it is smaller. */
-const UNMOVABLE_BYTES = 128;
-/** @type {WeakMap<CryptoKey, unknown>} Keeps the bytes of each HMAC key allocated. */
-const keyBytes = new WeakMap();
+  /^(?:(?:Ed|X)(?:25519|448)|ECDSA|RSASSA-PKCS1-v1_5|AES-CBC|PBKDF2)$/i;
 
-for (const method of ["digest", "sign", "verify"])
-  wrap(SubtleCrypto.prototype, method, (call, args) =>
-    call(args.map(unmovable)),
-  );
+// Each has only one algorithm. A library that finds the method would not use its own code for the others.
+for (const method of ["decrypt", "deriveBits", "encrypt"])
+  Reflect.deleteProperty(SubtleCrypto.prototype, method);
 
 wrap(SubtleCrypto.prototype, "importKey", async (call, args) => {
   const [format, data, algorithm, ...options] = /** @type {any[]} */ (args);
@@ -30,49 +18,7 @@ wrap(SubtleCrypto.prototype, "importKey", async (call, args) => {
       "apis",
       `a module's Web Crypto lacks ${name}: use a JavaScript library`,
     );
-  if (!/^HMAC$/i.test(name)) return await call(args);
-
-  const isJwk = format === "jwk";
-  const bytes = copyOf(isJwk ? Buffer.from(`${data?.k}`, "base64") : data);
-  // This only validates the key, because the engine frees the bytes that it decodes.
-  if (isJwk) await call([format, forEngine(data), algorithm, ...options]);
-  const key = await call([
-    isJwk ? "raw" : format,
-    bytes,
-    algorithm,
-    ...options,
-  ]);
-  keyBytes.set(/** @type {CryptoKey} */ (key), bytes);
-  return key;
+  // The engine misspells this use of an HMAC key.
+  const key = data?.use === "sig" ? { ...data, use: "sign" } : data;
+  return await call([format, key, algorithm, ...options]);
 });
-
-/**
- * @param {any} value
- * @returns {unknown}
- */
-function unmovable(value) {
-  return value?.byteLength < UNMOVABLE_BYTES ? copyOf(value) : value;
-}
-
-/**
- * @param {unknown} value
- * @returns {unknown} an unmovable copy of binary data. Any other value is unchanged, for the engine to refuse.
- */
-function copyOf(value) {
-  const view = value instanceof ArrayBuffer ? new Uint8Array(value) : value;
-  if (!ArrayBuffer.isView(view)) return value;
-  const { buffer, byteOffset, byteLength } = view;
-  const storage = new ArrayBuffer(Math.max(byteLength, UNMOVABLE_BYTES));
-  const copy = new Uint8Array(storage, 0, byteLength);
-  copy.set(new Uint8Array(buffer, byteOffset, byteLength));
-  return copy;
-}
-
-/**
- * @param {JsonWebKey} jwk
- * @returns {JsonWebKey} without undefined members, and with the engine's spelling of the use "sig"
- */
-function forEngine(jwk) {
-  const use = jwk.use === "sig" ? "sign" : jwk.use;
-  return JSON.parse(JSON.stringify({ ...jwk, use }));
-}

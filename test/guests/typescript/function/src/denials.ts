@@ -70,6 +70,8 @@ export const operations: Record<string, Operation> = {
     ]),
   aesKey: () =>
     crypto.subtle.importKey("raw", KEY, "AES-GCM", true, ["encrypt"]),
+  aesCbcKey: () =>
+    crypto.subtle.importKey("raw", KEY, "AES-CBC", true, ["encrypt"]),
   ed25519Key: () =>
     crypto.subtle.importKey("raw", KEY, "Ed25519", true, ["verify"]),
   ecdsaKey: () =>
@@ -92,7 +94,6 @@ export const operations: Record<string, Operation> = {
   isUtf8: () => isUtf8(KEY),
   textStream: () => new TextDecoderStream(),
   unref: () => setTimeout(ignore).unref(),
-  cloneResponse: () => new Response("text").clone(),
   dataUrl: () => fetch("data:text/plain,a"),
   integrity: () => new Request("http://localhost", { integrity: "sha256-a" }),
   iterableRequest: () => new Request("http://localhost", iterableOptions()),

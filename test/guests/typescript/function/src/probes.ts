@@ -167,6 +167,14 @@ export const probes: Record<string, Probe> = {
   async readJson({ url }) {
     return await (await fetch(url)).json();
   },
+  async readClone({ url }) {
+    const response = await fetch(url);
+    const clone = response.clone();
+    return [
+      [clone.url, clone.status, clone.headers.get("content-type")],
+      [await clone.text(), await response.text()],
+    ];
+  },
   async cancelBody({ url }) {
     const response = await fetch(url);
     await response.body?.cancel();
