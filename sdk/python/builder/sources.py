@@ -65,10 +65,18 @@ def stage(layout: Layout, folder: Path) -> Omitted:
             shutil.copy2(file, copy)
     foreign = _foreign_output()
     local = selection.local | {Path(*file.parts[:2]) for file in foreign}
+    omitted = [file for file in selection.omitted if not _is_own_output(file)]
     return Omitted(
         local=[prefix / file for file in sorted(local)],
-        files=[prefix / file for file in selection.omitted + foreign],
+        files=[prefix / file for file in omitted + foreign],
     )
+
+
+def _is_own_output(file: Path) -> bool:
+    """Whether an earlier build wrote the file, to out/ or to its `--output-dir`."""
+    manifest = file.with_name("wasmfn.yaml")
+    is_output_folder = file.is_relative_to("out") or manifest.exists()
+    return is_output_folder and (file == manifest or file.suffix == ".wasm")
 
 
 def _foreign_output() -> list[Path]:
@@ -78,8 +86,7 @@ def _foreign_output() -> list[Path]:
         for file in Path("out").rglob("*")
         if file.is_file()
         and not any(part.startswith(".") for part in file.parts)
-        and file.suffix != ".wasm"
-        and file.name != "wasmfn.yaml"
+        and not _is_own_output(file)
     ]
 
 

@@ -53,6 +53,10 @@ sed -i.orig -E 's/PyUpb_WeakMap_New\(void\)/PyUpb_WeakMap_New(void* unused)/
 # upb selects its code by the version of the headers, and then uses names outside the stable ABI.
 sed -i.orig 's/PY_VERSION_HEX/Py_LIMITED_API/' python/*.c
 
+# upb's hash seed is an address, so each upgrade would reorder the keys of a Struct, and could
+# change a list that a function builds from them. The constant is the address in adapter 15.
+sed -i.orig 's/return (uint64_t)&_upb_seed;/return 5291204;/' upb/hash/common.c
+
 libc=/usr/include/wasm32-wasi
 if [[ -n ${WASI_SYSROOT:-} ]]; then
   libc=$WASI_SYSROOT/include/wasm32-wasi

@@ -199,6 +199,14 @@ describe.skipIf(missingPythonTools())("sdk/python/converted-function", () => {
     );
   });
 
+  it("orders a Struct's keys as adapter 15 does", async () => {
+    const keys = "abcdefghijklmnopqrstuvwxyz";
+
+    expect(await probe("key_order", { keys })).toBe(
+      "lopqunhmwxzjdkbcyfrtsaeigv",
+    );
+  });
+
   it("converts Structs in the runtime, with protobuf's own values and order of keys", async () => {
     const result = await probe("struct_to_dict", { seed: 163, count: 300 });
 

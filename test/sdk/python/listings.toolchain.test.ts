@@ -37,6 +37,8 @@ const FILES = {
   ".dockerignore": "**/*.md\n**/dashboard.*\n",
   "report.gen.xml": "",
   "out/charts/values.json": "",
+  "function/clean/built/fn.wasm": "",
+  "function/clean/built/wasmfn.yaml": "",
   "function/__init__.py": "",
   "function/fn.py": FUNCTION,
   "function/manifests/bucket.json": "",

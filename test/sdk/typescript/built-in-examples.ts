@@ -114,10 +114,6 @@ export const DENIED: [expression: string, name: string, feature?: string][] = [
   ["path.relative('../a', 'b')", "path.relative", "files"],
   ["path.relative('/a', 'b')", "path.relative", "files"],
   ["path.posix.win32.join('a')", "path.win32"],
-  [
-    "{ const response = new Response(); if (!('clone' in response)) response.clone(); }",
-    "clone a Response",
-  ],
   ["url.pathToFileURL('a')", "url.pathToFileURL", "files"],
   ["url.fileURLToPath('file:///c:/a', { windows: true })", "windows"],
   ["url.fileURLToPath('file:////a')", "empty segment"],

@@ -106,6 +106,12 @@ def struct_to_dict(seed, count):
     return structs.differences(seed, count)
 
 
+def key_order(keys):
+    struct = struct_pb2.Struct()
+    struct.update(dict.fromkeys(keys))
+    return "".join(struct.keys())
+
+
 def optional_extension():
     return yaml.safe_load("a: [1, ü]")
 
