@@ -78,6 +78,12 @@ export const baseline: Case = {
         compositionPolicy: ONLY_PULL,
         desired: realisticStates(50).desired,
       },
+      "labels under the restricted profile": {
+        ...tenantStep(labeller),
+        compositionPolicy: ONLY_PULL + BY_NAME,
+        desired: realisticStates(50).desired,
+        profile: "restricted",
+      },
     } as const;
     const servers: ServerProcess[] = [];
     try {
