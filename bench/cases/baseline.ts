@@ -63,6 +63,10 @@ export const baseline: Case = {
     const wasm = await readFile(join(bench.moduleDir, hook.path));
     const registry = await startRegistry(wasm, false);
     const labeller = await startRegistry(await labellingModule(), false);
+    const labelling = {
+      ...tenantStep(labeller),
+      desired: realisticStates(50).desired,
+    };
     const steps = {
       "no policy": pinned,
       "a response policy": { ...pinned, compositionPolicy: BY_NAME },
@@ -73,15 +77,10 @@ export const baseline: Case = {
       },
       "a tenant's named permit": tenantStep(registry),
       "a tenant's 50 required resources": withRequired(tenantStep(registry)),
-      [LABELS]: {
-        ...tenantStep(labeller),
-        compositionPolicy: ONLY_PULL,
-        desired: realisticStates(50).desired,
-      },
+      [LABELS]: { ...labelling, compositionPolicy: ONLY_PULL },
       "labels under the restricted profile": {
-        ...tenantStep(labeller),
+        ...labelling,
         compositionPolicy: ONLY_PULL + BY_NAME,
-        desired: realisticStates(50).desired,
         profile: "restricted",
       },
     } as const;

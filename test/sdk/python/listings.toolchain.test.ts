@@ -35,10 +35,8 @@ const FILES = {
   "requirements.txt": "crossplane-function-sdk-python",
   ".gitignore": "*.gen.*\n*.pyc\nbuilt/\n*_local.py\n",
   ".dockerignore": "**/*.md\n**/dashboard.*\n",
-  "report.gen.xml": "",
+  "junit.gen.xml": "",
   "out/charts/values.json": "",
-  "function/clean/built/fn.wasm": "",
-  "function/clean/built/wasmfn.yaml": "",
   "function/__init__.py": "",
   "function/fn.py": FUNCTION,
   "function/manifests/bucket.json": "",
@@ -51,6 +49,9 @@ const FILES = {
   "function/hooks/two_local.py": "",
   "function/clean/.env": "",
   "function/clean/README.md": "",
+  // The output of an earlier build with --output-dir.
+  "function/clean/built/fn.wasm": "",
+  "function/clean/built/wasmfn.yaml": "",
   "function/clean/old.pyc": "",
   "function/clean/probe.c": "",
   "function/clean/bucket.json": "",
@@ -106,7 +107,7 @@ describe.skipIf(missingPythonTools())("sdk/python/listings", () => {
       'pkgutil.iter_modules([f"{HERE}/hooks"])',
       "function/hooks/ lacks two_local.py",
     ],
-    ['HERE.parent.glob("*.xml")', "./ lacks out"],
+    ['HERE.parent.glob("*.xml")', "./ lacks junit.gen.xml"],
     ['HERE.parent.glob("out/charts/*")', "out/charts"],
   ])("reports a denial for %s", async (expression, reason) => {
     expect((await evaluate(expression)).denials).toMatchObject([
