@@ -33,8 +33,11 @@ const SETTINGS = {
   kind: "ConfigMap",
   metadata: { name: "settings", namespace: "team-a" },
 };
+const STORE = { apiVersion: "v1", kind: "ConfigMap" };
 const RESPONSES = {
   composer: desiring({ greeting: "hello" }),
+  editor: { desired: { composite: { resource: { spec: { size: 1 } } } } },
+  keeper: { desired: { resources: { store: { resource: STORE } } } },
   reader: { requirements: { resources: { admin: SECRET } } },
 };
 
@@ -51,6 +54,8 @@ interface Scenario {
   readonly credentials?: readonly string[];
   /** Whether the step's own `requirements` name {@link SETTINGS}. */
   readonly hasRequirement?: boolean;
+  /** The metadata of an object without an owner, which the XR's `resourceRefs` list. */
+  readonly referenced?: object;
 }
 
 const { run, write } = useInProcessWorkspace();
@@ -77,7 +82,20 @@ afterAll(() => registry.stop());
 function writeFiles(scenario: Scenario): void {
   const { chosen, credentials = [], module, name, permit = "" } = scenario;
   const { metadata, spec } = XRS[scenario.xr];
-  const xr = { ...TYPE, metadata, spec: { ...spec, module: chosen } };
+  const store = scenario.referenced && {
+    ...STORE,
+    metadata: {
+      name: "store",
+      annotations: { "crossplane.io/composition-resource-name": "store" },
+      ...scenario.referenced,
+    },
+  };
+  const crossplane = store && { resourceRefs: [{ ...STORE, name: "store" }] };
+  const xr = {
+    ...TYPE,
+    metadata,
+    spec: { ...spec, crossplane, module: chosen },
+  };
   const compositionPolicy = `permit (principal, action == Action::"pullModule", resource); ${permit}`;
   const input = {
     apiVersion: "wasm.fn.crossplane.io/v1",
@@ -107,6 +125,11 @@ function writeFiles(scenario: Scenario): void {
     password: btoa(login.password),
   };
   write("xr.json", xr);
+  write("observed.json", {
+    apiVersion: "v1",
+    kind: "List",
+    items: store ? [store] : [],
+  });
   write("required.json", SETTINGS);
   write("secret.json", {
     apiVersion: "v1",
@@ -135,7 +158,10 @@ function writeFiles(scenario: Scenario): void {
     leftOut: [],
     request: {
       input,
-      observed: { composite: { resource: xr } },
+      observed: {
+        composite: { resource: xr },
+        resources: store && { store: { resource: store } },
+      },
       ...(scenario.hasRequirement && {
         requiredResources: { settings: { items: [{ resource: SETTINGS }] } },
       }),
@@ -166,8 +192,14 @@ async function preview(command: string, scenario: Scenario, flags = "") {
   const args = command
     .replaceAll("FILE", `${scenario.name}.wasm`)
     .replaceAll("REF", refs[scenario.name] ?? "");
+  const observed =
+    scenario.referenced && command.includes("xr.json")
+      ? "--observed-resources observed.json"
+      : "";
   const moduleDir = command.startsWith("module run") ? "" : "--module-dir .";
-  const { code, stderr, stdout } = await run(`${args} ${moduleDir} ${flags}`);
+  const { code, stderr, stdout } = await run(
+    `${args} ${observed} ${moduleDir} ${flags}`,
+  );
   return { code, output: stdout + stderr };
 }
 
@@ -240,6 +272,24 @@ describe.each(COMMANDS)("%s", (command) => {
 
       await expectRefusal(scenario, "by kind (requireResource)");
       await expectSuccess({ ...scenario, permit: reading("ConfigMap") });
+    });
+
+    it("refuses an exported cluster-scoped object that the XR only refers to", async () => {
+      const referring = (referenced: object) => ({
+        ...hook("keeper", "namespaced"),
+        referenced,
+      });
+
+      await expectRefusal(
+        referring({ uid: "u" }),
+        "neither in the XR's namespace",
+      );
+      await expectSuccess(referring({ uid: "u", namespace: "team-a" }));
+    });
+
+    it("refuses a changed spec for a claim", async () => {
+      await expectRefusal(hook("editor", "claimed"), "changed the spec");
+      await expectSuccess(hook("editor", "namespaced"));
     });
 
     it("does not apply to a Path module that the XR chooses", () =>

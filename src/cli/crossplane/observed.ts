@@ -94,7 +94,8 @@ export function observe(
         code: "object-ignored",
         message: `${ignoring}: it is not in the XR's namespace, ${quoted(xr.namespace)}`,
       });
-    else if (isControllableBy(object, xr)) resources.push(inScope(object, xr));
+    else if (isControllableBy(object, xr))
+      resources.push(inScope(object, xr, references !== null));
     // More likely than a real conflict, the XR and the export are from different clusters.
     else
       gaps.push({
@@ -274,14 +275,23 @@ function referenceList(references: readonly ResourceReference[]): string {
   return listed(references.map((one) => describeReference({ ...one })));
 }
 
-/** A handwritten file may omit the namespace, which Crossplane sets. */
+/**
+ * A handwritten file may omit the namespace, which Crossplane sets. An exported object without one is
+ * cluster-scoped, and may be anyone's unless the XR controls it.
+ * @param isReferenced whether the XR's `resourceRefs` list the object
+ */
 function inScope(
   object: KubernetesObject,
-  { namespace }: KubernetesObject,
+  xr: KubernetesObject,
+  isReferenced: boolean,
 ): KubernetesObject {
-  return object.namespace === "" && namespace !== ""
-    ? withNamespace(object, namespace)
-    : object;
+  if (object.namespace !== "" || xr.namespace === "") return object;
+  const isExported =
+    storedUid(object.object) !== "" ||
+    (isReferenced && storedUid(xr.object) !== "");
+  return isExported && controllerOf(object) === null
+    ? object
+    : withNamespace(object, xr.namespace);
 }
 
 function describeController(

@@ -171,7 +171,7 @@ export function policyWarnings(
     warnings.push({
       code: "no-profile",
       message:
-        "the composite resource chooses the module (module.from), and the step has no profile: add profile: restricted, or pass --module-from-profile if the server has it",
+        "the composite resource chooses the module (module.from), and the step has no profile: unless the platform itself writes these XRs and their modules, add profile: restricted, or pass --module-from-profile if the server has it",
       field: ["module", "from"],
     });
   }

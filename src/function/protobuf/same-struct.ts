@@ -3,8 +3,10 @@ import { isDeepStrictEqual } from "node:util";
 import type { JsonObject } from "../../admission/index.js";
 import { FunctionError } from "../error.js";
 import { decodeStruct, type StructRules } from "./struct.js";
+import { findValue } from "./struct-path.js";
+import { contentOf } from "./value-content.js";
 import type { Chunks, WireRange } from "./wire.js";
-import type { QuickCompare } from "./quick-compare.js";
+import type { QuickCompare, QuickResult } from "./quick-compare.js";
 
 /** An encoded message: one or more byte ranges that decoders merge. */
 export interface Part {
@@ -15,7 +17,7 @@ export interface Part {
 export const EMPTY_PART: Part = { bytes: new Uint8Array(), pieces: [] };
 
 /** The engine has already validated the response with a decoder that has this depth limit. */
-const maxDepth = 100;
+export const maxDepth = 100;
 
 /**
  * Real encoders use at least this many bytes per value. Denser data only serves to waste the host's
@@ -40,16 +42,37 @@ export function sameStruct(
   quick: QuickCompare,
   ignoredKey?: string,
 ): boolean {
-  if (a.pieces.length <= 1 && b.pieces.length <= 1) {
-    const [one, other] = [a.pieces[0] ?? EMPTY, b.pieces[0] ?? EMPTY];
-    const verdict = quick.struct(a.bytes, one, b.bytes, other, ignoredKey);
-    if (verdict !== "unclear") return verdict === "same";
-  }
+  const result = compareEncoded(a, b, quick, ignoredKey);
+  if (result !== "unclear") return result === "same";
   const left = tryDecode(a, sizeOf(a), ignoredKey);
   if (left === null) return false;
   // An equal version has no more values, so the module cannot choose how long decoding takes.
   const maxBytes = Math.min(sizeOf(b), sizeOf(a) + spareBytes);
   return isDeepStrictEqual(left, tryDecode(b, maxBytes, ignoredKey));
+}
+
+/** Like {@link sameStruct}, but returns `unclear` instead of decoding. */
+export function compareEncoded(
+  a: Part,
+  b: Part,
+  quick: QuickCompare,
+  ignoredKey?: string,
+): QuickResult {
+  if (a.pieces.length > 1 || b.pieces.length > 1) return "unclear";
+  const [one, other] = [a.pieces[0] ?? EMPTY, b.pieces[0] ?? EMPTY];
+  return quick.struct(a.bytes, one, b.bytes, other, ignoredKey);
+}
+
+/**
+ * Locates the Struct at a key of another one, which is empty if the key is absent. Returns null if the value
+ * is not an object.
+ * @throws FunctionError wire-malformed
+ */
+export function structAt({ bytes, pieces }: Part, key: string): Part | null {
+  const found = findValue(bytes, pieces, [key]);
+  if (found.kind === "missing") return { bytes, pieces: [] };
+  const content = contentOf(bytes, found.pieces);
+  return content.kind === "struct" ? { bytes, pieces: content.pieces } : null;
 }
 
 /** Returns a message's byte ranges as buffers. Concatenating them yields the merged message. */

@@ -4,85 +4,103 @@ import type {
   DesiredChange,
   JsonObject,
 } from "../../admission/index.js";
-import { QuickCompare } from "../protobuf/quick-compare.js";
+import { quoted } from "../../common/errors.js";
 import {
   decodePart,
   EMPTY_PART,
+  maxDepth,
   type Part,
-  sameStruct,
+  structAt,
 } from "../protobuf/same-struct.js";
-import { secretReferenceOf } from "../state/object-header.js";
+import { decodeStruct } from "../protobuf/struct.js";
+import type { ScannedRequest } from "../request/request.js";
+import { metadataOf, secretReferenceOf } from "../state/object-header.js";
 import { bodyOf } from "../state/resource.js";
-import type { State } from "../state/state.js";
-import { editedField, sameExceptLabels } from "./edits.js";
+import { resourceIn, type State, stateOf } from "../state/state.js";
+import { hasOwnSpec } from "./composite-spec.js";
+import type { ComparisonOf } from "./resource-comparison.js";
 
-/** The limit on one resource's labels and annotations, with the other fields of it and its metadata. */
-const MAX_METADATA_VALUES = 5_000;
-
-const SUBJECT = "a desired resource";
 const HEAD_FIELDS = ["apiVersion", "kind", "metadata"];
 
-/** @param inResponse runs a read, and attributes its parse error to the module's response */
-export function createChangeReader(
-  before: State,
-  after: State,
-  inResponse: <T>(read: () => T) => T,
-): ChangeReader {
-  const quick = new QuickCompare();
-  /** Both versions of the resource that writes a change's object. */
-  function versionsOf({ name, through }: DesiredChange) {
-    const writer = through ?? name;
-    return [resourceIn(before, writer), resourceIn(after, writer)] as const;
-  }
+interface CheckedResponse {
+  readonly request: ScannedRequest;
+  /** The desired state of the response. */
+  readonly after: State;
+  readonly comparisonOf: ComparisonOf;
+  /** Runs a read, and attributes its parse error to the module's response. */
+  readonly inResponse: <T>(read: () => T) => T;
+}
+
+/** Any number of objects can be modified through one resource, so each result is kept for the call. */
+export function createChangeReader({
+  request,
+  after,
+  comparisonOf,
+  inResponse,
+}: CheckedResponse): ChangeReader {
+  const before = stateOf(request, "desired");
+  const secretReferences = new Map<Part, SecretReference>();
+  const secretOf = (resource: Part | undefined) =>
+    resource === undefined
+      ? null
+      : secretReferences.getOrInsertComputed(resource, secretReferenceOf);
 
   return {
-    keyMapsOf(name) {
-      const [old, now] = [bodyIn(before, name), bodyIn(after, name)];
-      return { before: decodeKeyMaps(old), after: decodeKeyMaps(now) };
+    keyMapsOf(name, maxValues) {
+      const [old, now] = [before, after].map((state) =>
+        inResponse(() => decodeKeyMaps(bodyIn(state, name), name, maxValues)),
+      );
+      return old && now ? { before: old, after: now } : null;
     },
 
     bodiesOf(name) {
-      const [old, now] = [bodyIn(before, name), bodyIn(after, name)];
-      const fields = sameStruct(old, now, quick, "metadata")
+      const fields = inResponse(() => comparisonOf(name)?.changesOnlyMetadata())
         ? HEAD_FIELDS
         : [...HEAD_FIELDS, "spec"];
-      const decode = (body: Part) =>
-        decodePart(body, SUBJECT, {
+      const decode = (state: State) =>
+        decodePart(bodyIn(state, name), "a desired resource", {
           select: (key) => (fields.includes(key) ? "all" : "none"),
         });
-      return { before: decode(old), after: decode(now) };
+      return { before: decode(before), after: decode(after) };
     },
 
     changesOnlyLabels(change) {
-      const [old, now] = versionsOf(change);
-      if (old === undefined || now === undefined) return false;
-      return inResponse(() => sameExceptLabels(old, now, quick));
+      const comparison = comparisonOf(writerOf(change));
+      return inResponse(() => comparison?.changesOnlyLabels() ?? false);
     },
 
     editedField(change) {
-      const [old, now] = versionsOf(change);
-      if (old === undefined || now === undefined) return "the resource";
-      return inResponse(() => editedField(old, now));
+      const comparison = comparisonOf(writerOf(change));
+      return inResponse(() => comparison?.editedField() ?? "the resource");
     },
 
+    hasOwnSpec: (hasProfile) =>
+      inResponse(() => hasOwnSpec(after.composite, request, hasProfile)),
+
     newSecretNamespace(change) {
-      const [old, now] = versionsOf(change);
-      if (change.change === "remove" || now === undefined) return null;
+      if (change.change === "remove") return null;
+      const writer = writerOf(change);
+      const reference = inResponse(() => secretOf(resourceIn(after, writer)));
+      if (reference === null) return null;
       // An earlier step chose its Secret for its own object only.
       const isSameObject =
         change.change === "modify" && change.through === undefined;
-      return inResponse(() =>
-        newSecretNamespace(isSameObject ? old : undefined, now),
-      );
+      const earlier = isSameObject
+        ? inResponse(() => secretOf(resourceIn(before, writer)))
+        : null;
+      const isUnchanged =
+        earlier?.name === reference.name &&
+        earlier.namespace === reference.namespace;
+      return isUnchanged ? null : reference.namespace;
     },
   };
 }
 
-function resourceIn(
-  { composite, resources }: State,
-  name: string | null,
-): Part | undefined {
-  return name === null ? composite : resources.get(name);
+type SecretReference = ReturnType<typeof secretReferenceOf>;
+
+/** The name of the resource that writes a change's object. */
+function writerOf({ name, through }: DesiredChange): string | null {
+  return through ?? name;
 }
 
 /** Returns an empty Struct for a resource that the state lacks. */
@@ -91,22 +109,29 @@ function bodyIn(state: State, name: string | null): Part {
   return resource ? bodyOf(resource) : EMPTY_PART;
 }
 
-function decodeKeyMaps(body: Part): JsonObject {
-  return decodePart(body, `the metadata of ${SUBJECT}`, {
-    maxValues: MAX_METADATA_VALUES,
-    select(key) {
-      if (key === "metadata") return "some";
-      return key === "labels" || key === "annotations" ? "all" : "none";
-    },
-  });
-}
-
-function newSecretNamespace(old: Part | undefined, now: Part): string | null {
-  const reference = secretReferenceOf(now);
-  if (reference === null) return null;
-  const earlier = old && secretReferenceOf(old);
-  const isUnchanged =
-    earlier?.name === reference.name &&
-    earlier.namespace === reference.namespace;
-  return isUnchanged ? null : reference.namespace;
+/** Returns null if the labels and annotations have more than `maxValues` values together. */
+function decodeKeyMaps(
+  body: Part,
+  name: string | null,
+  maxValues: number,
+): JsonObject | null {
+  const metadata = metadataOf(body) ?? EMPTY_PART;
+  const subject = `the metadata of ${name === null ? "the composite resource" : `composed resource ${quoted(name, 253)}`}`;
+  const rules = { subject, maxDepth, maxValues };
+  const count = { values: 0 };
+  const decode = (key: string) => {
+    const { bytes, pieces } = structAt(metadata, key) ?? EMPTY_PART;
+    return decodeStruct(bytes, pieces, rules, count);
+  };
+  try {
+    return {
+      metadata: {
+        labels: decode("labels"),
+        annotations: decode("annotations"),
+      },
+    };
+  } catch (thrown) {
+    if (count.values > maxValues) return null;
+    throw thrown;
+  }
 }

@@ -1,12 +1,11 @@
 import { isDeepStrictEqual } from "node:util";
 
 import type { DesiredChange, ObjectIdentity } from "../../admission/index.js";
-import { QuickCompare } from "../protobuf/quick-compare.js";
 import type { Part } from "../protobuf/same-struct.js";
 import type { IdentityResolver } from "../state/identity.js";
-import { sameResource } from "../state/resource.js";
 import type { State } from "../state/state.js";
 import { aliasedChanges, type NamedObject } from "./aliases.js";
+import type { ComparisonOf } from "./resource-comparison.js";
 
 /**
  * Compares two desired states by value, not by encoding. Returns the composite resource's change
@@ -18,11 +17,11 @@ import { aliasedChanges, type NamedObject } from "./aliases.js";
 export function changesBetween(
   before: State,
   after: State,
+  comparisonOf: ComparisonOf,
   identities: IdentityResolver,
 ): DesiredChange[] {
-  const quick = new QuickCompare();
   const changes: DesiredChange[] = [];
-  if (!sameResource(before.composite, after.composite, quick))
+  if (!comparisonOf(null)?.isUnchanged())
     changes.push({
       change: "modify",
       name: null,
@@ -35,8 +34,7 @@ export function changesBetween(
   for (const name of names.sort()) {
     const old = before.resources.get(name);
     const now = after.resources.get(name);
-    if (old && now && sameResource(old, now, quick))
-      unchanged.push([name, old]);
+    if (old && comparisonOf(name)?.isUnchanged()) unchanged.push([name, old]);
     else
       changes.push(
         ...changesOf(

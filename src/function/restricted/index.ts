@@ -7,3 +7,4 @@
  */
 export { rebuildResponse } from "./rebuild-response.js";
 export { restrictRequest } from "./restrict-request.js";
+export { visibleStruct } from "./secrets.js";

@@ -6,7 +6,6 @@ import {
   type PathSegment,
 } from "../../admission/index.js";
 import { isSecretKind } from "../../util/formats/secret-kind.js";
-import { encodeStruct } from "../protobuf/encode-struct.js";
 import { mapEntryChunks, readMapEntry } from "../protobuf/map-entry.js";
 import {
   type Chunks,
@@ -33,7 +32,7 @@ import { encodeResource, readResource } from "../state/resource.js";
 import { chunksOf, type Part } from "../protobuf/same-struct.js";
 import { IdentityResolver } from "../state/identity.js";
 import { withoutUids } from "./hide-uids.js";
-import { hideInStruct, mayHaveSecrets } from "./secrets.js";
+import { mayHaveSecrets, visibleStruct } from "./secrets.js";
 
 type RequestPolicy = Pick<ResponsePolicy, "mayHaveAdded">;
 
@@ -73,7 +72,7 @@ export function restrictRequest(
               name,
               name === "observed" ? ownershipTest(request, policy) : undefined,
             )
-          : filter.struct(part, [name]);
+          : chunksOf(filter.struct(part, [name]));
     fields.push(fieldChunks(requestField[name], visible));
   }
 
@@ -110,7 +109,7 @@ function ownershipTest(
   };
 }
 
-/** Each method returns the visible bytes of one message. */
+/** Each method returns the visible part of one message. */
 class RequestFilter {
   readonly #onHidden: OnHidden | undefined;
 
@@ -145,11 +144,10 @@ class RequestFilter {
     return fields;
   }
 
-  struct(struct: Part, path: readonly PathSegment[]): Chunks {
-    const visible = hideInStruct(struct);
-    if (visible === null) return chunksOf(struct);
-    this.#hide(path);
-    return [encodeStruct(visible)];
+  struct(struct: Part, path: readonly PathSegment[]): Part {
+    const visible = visibleStruct(struct);
+    if (visible !== struct) this.#hide(path);
+    return visible;
   }
 
   required(resources: Part, path: readonly PathSegment[]): Chunks {
@@ -180,7 +178,7 @@ class RequestFilter {
       this.#hide(path);
       return null;
     }
-    const visible = isClean ? body : partOf(this.struct(body, path));
+    const visible = isClean ? body : this.struct(body, path);
     const anonymous = role === "observed" ? withoutUids(visible) : null;
     if (anonymous) this.#onHidden?.("observed.resources[*].metadata.uid");
     return encodeResource(anonymous ?? chunksOf(visible), ready);
@@ -206,9 +204,4 @@ function isFullyVisible(resource: Part): boolean {
 
 function isSecret(resource: Part): boolean {
   return isSecretKind(stringAt(resource, "kind"));
-}
-
-function partOf(chunks: Chunks): Part {
-  const bytes = Buffer.concat(chunks);
-  return { bytes, pieces: [{ start: 0, end: bytes.length }] };
 }

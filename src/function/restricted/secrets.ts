@@ -17,6 +17,7 @@ import {
   embedsSecret,
   isSecretObject,
 } from "../secrets/secret-fields.js";
+import { encodeStruct } from "../protobuf/encode-struct.js";
 import { decodePart, type Part } from "../protobuf/same-struct.js";
 
 /**
@@ -36,6 +37,17 @@ export function hideInStruct(struct: Part): JsonObject | null {
   const original = decodePart(struct, "the request");
   const visible = withoutSecrets(original);
   return visible === original ? null : visible;
+}
+
+/**
+ * Returns a Struct as a restricted module receives it, which is the Struct itself if nothing is hidden.
+ * @throws FunctionError wire-malformed, input-unreadable
+ */
+export function visibleStruct(struct: Part): Part {
+  const visible = hideInStruct(struct);
+  if (visible === null) return struct;
+  const bytes = encodeStruct(visible);
+  return { bytes, pieces: [{ start: 0, end: bytes.length }] };
 }
 
 /**

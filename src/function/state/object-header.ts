@@ -10,7 +10,7 @@ import {
   readLength,
 } from "../protobuf/quick-compare.js";
 import { bodyOf } from "./resource.js";
-import type { Part } from "../protobuf/same-struct.js";
+import { type Part, structAt } from "../protobuf/same-struct.js";
 
 /** The fields of a resource that identify it. A string is "" when it is absent or of another type. */
 export interface ObjectHeader {
@@ -107,10 +107,7 @@ export function metadataOf({ bytes, pieces }: Part): Part | null {
     const { start, end } = metadataField;
     return { bytes, pieces: [{ start, end }] };
   }
-  const found = findValue(bytes, pieces, ["metadata"]);
-  if (found.kind === "missing") return { bytes, pieces: [] };
-  const content = contentOf(bytes, found.pieces);
-  return content.kind === "struct" ? { bytes, pieces: content.pieces } : null;
+  return structAt({ bytes, pieces }, "metadata");
 }
 
 /**

@@ -29,6 +29,14 @@ export interface StateResource extends Part {
   readonly field: WireRange;
 }
 
+/** @param name a composition resource name; null = the composite resource */
+export function resourceIn(
+  { composite, resources }: State,
+  name: string | null,
+): Part | undefined {
+  return name === null ? composite : resources.get(name);
+}
+
 /** The bytes of {@link StateResource.field}. */
 export function entryBytesOf({ bytes, field }: StateResource): Uint8Array {
   return bytes.subarray(field.start, field.end);

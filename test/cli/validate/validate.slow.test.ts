@@ -89,7 +89,7 @@ async function xrFile(xr: JsonObject): Promise<string> {
 const noProfile = {
   code: "no-profile",
   message:
-    "the composite resource chooses the module (module.from), and the step has no profile: add profile: restricted, or pass --module-from-profile if the server has it",
+    "the composite resource chooses the module (module.from), and the step has no profile: unless the platform itself writes these XRs and their modules, add profile: restricted, or pass --module-from-profile if the server has it",
 };
 const unrestricted = {
   code: "unrestricted",

@@ -114,6 +114,23 @@ describe("a reference without a namespace", () => {
     },
   );
 
+  it("is read from the resource that writes an object, not from the object's own", async () => {
+    const app = store(undefined, { name: "db" });
+    const writing = (reference) => {
+      const copy = store(reference, { name: "db", namespace: "team-a" });
+      return refusal(
+        claimedXr,
+        { desired: { resources: { app, copy } } },
+        { desired: { resources: { app } }, rules },
+      );
+    };
+
+    expect(await writing({ name: "a", namespace: "team-a" })).toBe("");
+    expect(await writing({ name: "a" })).toContain(
+      `"app" (modify) ${UNSTATED}`,
+    );
+  });
+
   it.each([
     {
       name: "a claim's namespaced object",

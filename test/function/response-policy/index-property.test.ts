@@ -9,7 +9,7 @@ import type {
   DesiredChange,
 } from "../../../src/admission/index.js";
 import { enforceResponsePolicy } from "../../../src/function/response-policy/index.js";
-import { sameExceptLabels } from "../../../src/function/response-policy/edits.js";
+import { ResourceComparison } from "../../../src/function/response-policy/resource-comparison.js";
 import { QuickCompare } from "../../../src/function/protobuf/quick-compare.js";
 import { scanRequest } from "../../../src/function/request/request.js";
 import { decodeStruct } from "../../../src/function/protobuf/struct.js";
@@ -264,11 +264,11 @@ describe("function/response-policy with arbitrary desired states", () => {
           }));
           const next = randomFrom(choices);
 
-          const isSame = sameExceptLabels(
+          const isSame = new ResourceComparison(
             encoded(a, next),
             encoded(b, next),
             new QuickCompare(),
-          );
+          ).changesOnlyLabels();
 
           expect(isSame).toBe(isDeepStrictEqual(rest(a), rest(b)));
           counts[isSame]++;

@@ -185,7 +185,7 @@ describe("a refusal's remedy", () => {
 
   it("names the kind, and gives the rules", async () => {
     expect(await refusal(namespacedXr, addsDeployment)).toBe(
-      `composed apps/Deployment "a" (add), which the compositionPolicy does not permit by kind (composeResource): Crossplane would apply it with its own permissions, and no namespace limits a cluster-scoped kind; if that is safe for every tenant, add this to the compositionPolicy: ${compose(`resource == ${DEPLOYMENT}) when { context.change == "add" && ${OWN_NAMESPACE} }`)} ${when('context.change != "add" || resource == Kind::"core/ConfigMap"')}`,
+      `composed apps/Deployment "a" (add), which the compositionPolicy does not permit by kind (composeResource): Crossplane would apply it with its own permissions, and if the kind is cluster-scoped, no namespace limits it; if that is safe for every tenant, add this to the compositionPolicy: ${compose(`resource == ${DEPLOYMENT}) when { context.change == "add" && ${OWN_NAMESPACE} }`)} ${when('context.change != "add" || resource == Kind::"core/ConfigMap"')}`,
     );
   });
 

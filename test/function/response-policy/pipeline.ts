@@ -34,6 +34,8 @@ export interface Exchange {
   /** Receives each authorization request for the policy engine, also if its decision is cached. */
   readonly onDecision?: (request: object) => unknown;
   readonly scope?: RequestScope;
+  /** More options of the request pipeline. */
+  readonly options?: object;
 }
 
 const UID = "0fcde164-eaed-483f-8010-81ea6b6dc699";
@@ -88,6 +90,7 @@ export function useRefusals(): (exchange: Exchange) => Promise<string> {
     logger,
     onDecision,
     onRun,
+    options,
     request,
     response,
     scope = openScope(),
@@ -105,6 +108,7 @@ export function useRefusals(): (exchange: Exchange) => Promise<string> {
         return Promise.resolve(own);
       }),
       {
+        ...options,
         ...(logger && { logger }),
         admission: testAdmission({
           engine: {

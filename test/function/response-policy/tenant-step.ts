@@ -63,7 +63,10 @@ export function useTenantRefusals() {
     const spec = { ...resource.spec, module: SOURCES[type] };
     return refusalOf({
       ...rest,
-      response: { meta: { tag: "own" }, ...response },
+      response:
+        response instanceof Uint8Array
+          ? response
+          : { meta: { tag: "own" }, ...response },
       request: {
         meta: { capabilities },
         observed: {

@@ -76,10 +76,9 @@ export function createObjectCheck(
 
   return async (object) => {
     const refusal =
-      withheldKindRefusal(object.kind, layers) ??
-      (await checkConfinement?.(object));
+      secretRefusal(object.kind, layers) ?? (await checkConfinement?.(object));
     if (refusal) return refusal;
-    if (!layers.isDefaultDeny) return null;
+    if (!layers.hasProfile) return null;
     // Unlike the default, the profile does not try subsets of the labels, so an excluded label holds.
     const selectors = selectorsFor(object, [tenantNamespace], () => [
       object.labels(),
@@ -89,11 +88,11 @@ export function createObjectCheck(
 }
 
 /** Returns the refusal of a kind that no `permit` gives to the step's module; otherwise null. */
-export function withheldKindRefusal(
+export function secretRefusal(
   kind: ResourceKind,
-  { isDefaultDeny }: ResponseLayers,
+  { hasProfile }: ResponseLayers,
 ): ObjectRefusal | null {
-  if (!isDefaultDeny || !isSecret(kind)) return null;
+  if (!hasProfile || !isSecret(kind)) return null;
   return {
     reason: "which the restricted profile refuses, whatever is permitted",
     remedy: "if the module needs the secret, pass it as a step credential",

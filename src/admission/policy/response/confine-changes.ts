@@ -2,6 +2,7 @@
 import { quoted } from "../../../common/errors.js";
 import { actions, type ComposeResourceRequest } from "../../cedar/actions.js";
 import type { CompiledPolicy } from "../../cedar/policy.js";
+import { AdmissionError } from "../../error.js";
 import {
   isConfined,
   isOtherNamespace,
@@ -54,6 +55,26 @@ export async function confineChanges(
     objectOf: (change) =>
       refusedObject(change, reader, confinement, tenantNamespace),
   });
+}
+
+/**
+ * Refuses a module's own `spec` in a cluster-scoped XR. Crossplane never stores it, but if the API server
+ * rejects the status, it reads whatever that `claimRef` names, and blocks a worker for a kind that it may not
+ * list. No `permit` lifts this, so it comes before the layers.
+ * @throws AdmissionError compose-refused
+ */
+export function confineSpec(
+  { module, layers: { confinement } }: CheckedCall,
+  changes: readonly DesiredChange[],
+  reader: ChangeReader,
+): void {
+  if (confinement === null || confinement.scope === "namespaced") return;
+  const changesXr = changes.some(({ name }) => name === null);
+  if (!changesXr || !reader.hasOwnSpec(confinement.hasProfile)) return;
+  throw new AdmissionError(
+    "compose-refused",
+    `module ${module} changed the spec of the composite resource, which no policy can permit (${action}): Crossplane stores only the status, so omit the spec, or return it exactly as received`,
+  );
 }
 
 /** Extends a layer's refusal of a resource that lacks a namespace; otherwise "". */
