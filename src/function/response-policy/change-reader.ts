@@ -18,7 +18,7 @@ import { metadataOf, secretReferenceOf } from "../state/object-header.js";
 import { bodyOf } from "../state/resource.js";
 import { resourceIn, type State, stateOf } from "../state/state.js";
 import { hasOwnSpec } from "./composite-spec.js";
-import type { ComparisonOf } from "./resource-comparison.js";
+import type { ComparisonOf } from "../state/resource-comparison.js";
 
 const HEAD_FIELDS = ["apiVersion", "kind", "metadata"];
 

@@ -5,7 +5,7 @@ import type { Part } from "../protobuf/same-struct.js";
 import type { IdentityResolver } from "../state/identity.js";
 import type { State } from "../state/state.js";
 import { aliasedChanges, type NamedObject } from "./aliases.js";
-import type { ComparisonOf } from "./resource-comparison.js";
+import type { ComparisonOf } from "../state/resource-comparison.js";
 
 /**
  * Compares two desired states by value, not by encoding. Returns the composite resource's change

@@ -23,8 +23,8 @@ import {
   encodeResource,
   readResource,
   resourceField,
-  sameResource,
 } from "../state/resource.js";
+import { ResourceComparison } from "../state/resource-comparison.js";
 import {
   chunksOf,
   decodePart,
@@ -65,15 +65,18 @@ export function planDesired(
   module: string,
 ): PlannedPart[] {
   const quick = new QuickCompare();
-  const isSame = (a: Part, b: Part) => sameResource(a, b, quick);
+  const compare = (versions: Versions<Part>) =>
+    new ResourceComparison(versions.visible, versions.returned, quick);
+  const composites = {
+    original: original.composite,
+    visible: visible.composite,
+    returned: returned.composite,
+  };
+  const ofComposites = compare(composites);
   const composite = planEntry(
-    {
-      original: original.composite,
-      visible: visible.composite,
-      returned: returned.composite,
-    },
-    isSame,
-    (before, after) => restoreResource(before, after, null, module, quick),
+    composites,
+    () => ofComposites.isUnchanged(),
+    () => restoreResource(composites, ofComposites, null, module),
   );
   const parts: PlannedPart[] = [
     {
@@ -95,7 +98,8 @@ export function planDesired(
     const present = checkPresence(versions, bodyOf, subject, module);
     if (present === null) continue;
     const kept = original.resources.get(name);
-    if (kept && isUnchanged(present, isSame)) {
+    const comparison = compare(present);
+    if (kept && isUnchanged(present, () => comparison.isUnchanged())) {
       parts.push({ addedBytes: 0, encode: () => [entryBytesOf(kept)] });
       continue;
     }
@@ -106,13 +110,7 @@ export function planDesired(
         mapEntryChunks(
           stateField.resources,
           name,
-          restoreResource(
-            present.original,
-            present.returned,
-            name,
-            module,
-            quick,
-          ),
+          restoreResource(present, comparison, name, module),
         ),
     });
   }
@@ -134,9 +132,11 @@ export function planContext(
     if (present === null) return [];
     return planEntry(
       present,
-      (a, b) => sameStruct(a, b, quick),
-      (before, after) => [
-        encodeStruct(restoreStruct(before, after, subject(), module)),
+      () => sameStruct(present.visible, present.returned, quick),
+      () => [
+        encodeStruct(
+          restoreStruct(present.original, present.returned, subject(), module),
+        ),
       ],
     );
   });
@@ -189,41 +189,40 @@ function checkPresence(
   return null;
 }
 
+/** @param isSame compares the visible version with the returned one */
 function planEntry(
   versions: Versions<Part>,
-  isSame: (a: Part, b: Part) => boolean,
-  restore: (original: Part, returned: Part) => Chunks,
+  isSame: () => boolean,
+  restore: () => Chunks,
 ): PlannedPart {
-  const { original, returned } = versions;
   return isUnchanged(versions, isSame)
-    ? { addedBytes: 0, encode: () => chunksOf(original) }
-    : {
-        addedBytes: growthOf(versions),
-        encode: () => restore(original, returned),
-      };
+    ? { addedBytes: 0, encode: () => chunksOf(versions.original) }
+    : { addedBytes: growthOf(versions), encode: restore };
 }
 
 function isUnchanged(
   { visible, returned }: Versions<Part>,
-  isSame: (a: Part, b: Part) => boolean,
+  isSame: () => boolean,
 ): boolean {
   // The comparison may decode the entry, so skip it if the entry has clearly grown.
   const mayBeSame =
     visible !== EMPTY_PART && sizeOf(returned) <= 2 * sizeOf(visible) + 1024;
-  return visible === returned || (mayBeSame && isSame(visible, returned));
+  return visible === returned || (mayBeSame && isSame());
 }
 
 function growthOf({ visible, returned }: Versions<Part>): number {
   return Math.max(0, sizeOf(returned) - sizeOf(visible));
 }
 
-/** @param name null = the composite resource */
+/**
+ * @param comparison of the visible version and the returned one
+ * @param name null = the composite resource
+ */
 function restoreResource(
-  original: Part,
-  returned: Part,
+  { original, returned }: Versions<Part>,
+  comparison: ResourceComparison,
   name: string | null,
   module: string,
-  quick: QuickCompare,
 ): Chunks {
   const subject =
     name === null
@@ -247,10 +246,9 @@ function restoreResource(
         bytes.subarray(start, end),
       ]),
     );
-  // Secrets come first, or the comparison would confirm a guess of one.
+  // Without secrets, the visible body is the original one.
   const changesOnlyMetadata =
-    !mayHaveSecrets(before.body) &&
-    sameStruct(before.body, after.body, quick, "metadata");
+    !mayHaveSecrets(before.body) && comparison.changesOnlyMetadata();
   const body = changesOnlyMetadata
     ? withReturnedMetadata(before.body, after.body, subject)
     : [encodeStruct(restoreStruct(before.body, after.body, subject, module))];
@@ -284,6 +282,7 @@ function restoreStruct(
   subject: string,
   module: string,
 ): JsonObject {
+  if (!mayHaveSecrets(original)) return decodeReturned(returned, subject);
   const restored = restoreSecrets(
     decodePart(original, "the request"),
     decodeReturned(returned, subject),

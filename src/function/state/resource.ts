@@ -11,8 +11,8 @@ import {
   wireType,
   type WireRange,
 } from "../protobuf/wire.js";
-import { bytesEqual, type QuickCompare } from "../protobuf/quick-compare.js";
-import { type Part, sameStruct } from "../protobuf/same-struct.js";
+import { bytesEqual } from "../protobuf/quick-compare.js";
+import type { Part } from "../protobuf/same-struct.js";
 
 /** Field numbers of Resource. */
 export const resourceField = {
@@ -32,20 +32,6 @@ interface ScannedResource {
   readonly ready: number;
   /** Fields that this protocol version does not define, including their tags. */
   readonly unknown: readonly WireRange[];
-}
-
-/**
- * Whether two resources have the same body, connection details and ready flag.
- * @throws FunctionError wire-malformed
- */
-export function sameResource(a: Part, b: Part, quick: QuickCompare): boolean {
-  if (sameEncoding(a, b)) return true;
-  const [left, right] = [readResource(a), readResource(b)];
-  return (
-    left.ready === right.ready &&
-    sameStruct(left.body, right.body, quick) &&
-    sameOtherFields(left, right)
-  );
 }
 
 /** Whether two messages are one range each, with the same bytes. */

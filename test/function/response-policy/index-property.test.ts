@@ -9,7 +9,7 @@ import type {
   DesiredChange,
 } from "../../../src/admission/index.js";
 import { enforceResponsePolicy } from "../../../src/function/response-policy/index.js";
-import { ResourceComparison } from "../../../src/function/response-policy/resource-comparison.js";
+import { ResourceComparison } from "../../../src/function/state/resource-comparison.js";
 import { QuickCompare } from "../../../src/function/protobuf/quick-compare.js";
 import { scanRequest } from "../../../src/function/request/request.js";
 import { decodeStruct } from "../../../src/function/protobuf/struct.js";

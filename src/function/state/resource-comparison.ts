@@ -4,17 +4,26 @@ import {
   type PathSegment,
 } from "../../admission/index.js";
 import { QuickCompare } from "../protobuf/quick-compare.js";
-import { compareEncoded, type Part } from "../protobuf/same-struct.js";
+import {
+  compareEncoded,
+  EMPTY_PART,
+  type Part,
+  sameStruct,
+} from "../protobuf/same-struct.js";
 import { maxScannedFields } from "../response/response-fields.js";
-import { metadataOf } from "../state/object-header.js";
+import { metadataOf } from "./object-header.js";
 import {
   bodyOf,
   readResource,
   sameEncoding,
   sameOtherFields,
-} from "../state/resource.js";
-import { readContext, resourceIn, type State } from "../state/state.js";
-import { contextChanges } from "./context.js";
+} from "./resource.js";
+import {
+  type ContextEntries,
+  readContext,
+  resourceIn,
+  type State,
+} from "./state.js";
 
 /**
  * Returns the comparison of a resource; undefined = one of the states lacks it.
@@ -120,21 +129,34 @@ export class ResourceComparison {
     return (this.#difference ??= differenceBetween(
       bodyOf(this.#before),
       bodyOf(this.#after),
+      this.#quick,
     ));
   }
 }
 
-function differenceBetween(before: Part, after: Part): BodyDifference {
+function differenceBetween(
+  before: Part,
+  after: Part,
+  quick: QuickCompare,
+): BodyDifference {
+  const fields = changedKeys(before, after, quick, "metadata");
+  const inOtherFields = fields.length > 0 ? fields.slice(0, 1) : undefined;
   const [old, now] = [metadataOf(before), metadataOf(after)];
-  const isMetadata = (key: string) => key === "metadata";
-  const [other] = changedKeys(before, after, (key) => !isMetadata(key));
-  const inOtherFields = other === undefined ? undefined : [other];
   if (old === null || now === null) {
-    const isChanged = changedKeys(before, after, isMetadata).length > 0;
-    const inMetadata = isChanged ? ["metadata"] : undefined;
-    return { hasOtherLabels: false, inMetadata, inOtherFields };
+    const metadataEntry = (body: Part) =>
+      entriesOf(body).get("metadata") ?? EMPTY_PART;
+    const isSame = sameStruct(
+      metadataEntry(before),
+      metadataEntry(after),
+      quick,
+    );
+    return {
+      hasOtherLabels: false,
+      inMetadata: isSame ? undefined : ["metadata"],
+      inOtherFields,
+    };
   }
-  const keys = changedKeys(old, now, () => true);
+  const keys = changedKeys(old, now, quick);
   const key = keys.find((one) => one !== "labels");
   return {
     hasOtherLabels: keys.includes("labels"),
@@ -147,15 +169,17 @@ function differenceBetween(before: Part, after: Part): BodyDifference {
 function changedKeys(
   before: Part,
   after: Part,
-  isCompared: (key: string) => boolean,
+  quick: QuickCompare,
+  ignoredKey?: string,
 ): string[] {
-  const entriesOf = (struct: Part) =>
-    new Map(
-      [...readContext(struct, maxScannedFields)].filter(([key]) =>
-        isCompared(key),
-      ),
-    );
-  return contextChanges(entriesOf(before), entriesOf(after)).map(
-    ({ key }) => key,
-  );
+  const [old, now] = [entriesOf(before), entriesOf(after)];
+  return [...new Set([...old.keys(), ...now.keys()])].sort().filter((key) => {
+    if (key === ignoredKey) return false;
+    const [one, other] = [old.get(key), now.get(key)];
+    return !one || !other || !sameStruct(one, other, quick);
+  });
+}
+
+function entriesOf(struct: Part): ContextEntries {
+  return readContext(struct, maxScannedFields);
 }
