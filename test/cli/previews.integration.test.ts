@@ -285,6 +285,8 @@ describe.each(COMMANDS)("%s", (command) => {
         "neither in the XR's namespace",
       );
       await expectSuccess(referring({ uid: "u", namespace: "team-a" }));
+      // A file gets the namespace that a handwritten object omits, but a request is sent as it is.
+      if (command.includes("xr.json")) await expectSuccess(referring({}));
     });
 
     it("refuses a changed spec for a claim", async () => {

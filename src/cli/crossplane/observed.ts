@@ -277,7 +277,7 @@ function referenceList(references: readonly ResourceReference[]): string {
 
 /**
  * A handwritten file may omit the namespace, which Crossplane sets. An exported object without one is
- * cluster-scoped, and may be anyone's unless the XR controls it.
+ * cluster-scoped, as a claim's XR is, and may be anyone's unless the XR controls it.
  * @param isReferenced whether the XR's `resourceRefs` list the object
  */
 function inScope(
@@ -286,10 +286,10 @@ function inScope(
   isReferenced: boolean,
 ): KubernetesObject {
   if (object.namespace !== "" || xr.namespace === "") return object;
-  const isExported =
+  const isClusterScoped =
     storedUid(object.object) !== "" ||
-    (isReferenced && storedUid(xr.object) !== "");
-  return isExported && controllerOf(object) === null
+    "claimRef" in objectOrEmpty(object.object["spec"]);
+  return isReferenced && isClusterScoped && controllerOf(object) === null
     ? object
     : withNamespace(object, xr.namespace);
 }
