@@ -8,13 +8,22 @@ import {
   field,
   UNKNOWN_FIELD,
 } from "./encode.js";
+import type { Part } from "./inflate.js";
 import { json, LOGIN, type SweepRegistry } from "./registry.js";
 import { encodeRequest, encodeResponse, RESULTS } from "./request.js";
+import {
+  EARLIER_STATE,
+  encodeSharedObject,
+  PADDING,
+  PERMIT_FOR_KIND,
+} from "./shared-object.js";
 import { type Tree, treeOf } from "./tree.js";
 
 export interface Sample {
   readonly name: string;
   readonly value: Json;
+  /** What to inflate. Default: each string, object and list of `value`. */
+  readonly parts?: readonly Part[];
   /** The largest encoding that can reach the server's parser. */
   readonly maxBytes: number;
   readonly encode: (tree: Tree) => Chunks;
@@ -135,6 +144,7 @@ export function samplesFor(registry: SweepRegistry, bundle: Json): Sample[] {
       xr: encodeStruct(treeOf(xrOf(hook))),
       response: encodeResponse(treeOf({ results: RESULTS })),
       isRestricted: true,
+      rules: RESPONSE_RULES,
       pullSecret: null,
       ...call,
     });
@@ -145,6 +155,20 @@ export function samplesFor(registry: SweepRegistry, bundle: Json): Sample[] {
     requestFor(
       xrOf({ ref: registry.publishUntilNext("team-a/hook", manifest) }),
     );
+
+  const sharedObject = (rules: string): Omit<Sample, "name"> => ({
+    value: "",
+    parts: [PADDING],
+    maxBytes: 4 * MIB,
+    encode: encodeSharedObject,
+    request: (response) =>
+      request({
+        desired: EARLIER_STATE,
+        response: [response],
+        isRestricted: false,
+        rules,
+      }),
+  });
 
   const privateHook = {
     ref: registry.publish("private/hook", json(image)),
@@ -221,6 +245,12 @@ export function samplesFor(registry: SweepRegistry, bundle: Json): Sample[] {
       encode: encodeResponse,
       request: (response) => request({ response: [response] }),
     },
+    {
+      name: "shared object without a permit",
+      ...sharedObject(""),
+      response: /does not permit by kind/u,
+    },
+    { name: "shared object with a permit", ...sharedObject(PERMIT_FOR_KIND) },
   ];
 }
 
@@ -246,9 +276,13 @@ const UID = "0fcde164-eaed-483f-8010-81ea6b6dc699";
 
 interface Call {
   readonly xr: Chunks;
+  /** The desired state of the earlier steps. */
+  readonly desired?: Chunks;
   /** What the module returns. */
   readonly response: Chunks;
   readonly isRestricted: boolean;
+  /** The step's rules for the response. */
+  readonly rules: string;
   readonly pullSecret: Buffer | null;
 }
 
@@ -260,7 +294,7 @@ function relayRequest(registryHost: string, call: Call): Buffer {
     ...(call.isRestricted && { profile: "restricted" }),
     compositionPolicy: `
       permit (principal, action == Action::"pullModule", resource in Repository::"${registryHost}");
-      permit (principal, action == Action::"spendCredential", resource);${RESPONSE_RULES}`,
+      permit (principal, action == Action::"spendCredential", resource);${call.rules}`,
   };
   const name = generatedName("shop-", UID, "hook-existing");
   const existing = { ...CONFIG_MAP, metadata: { name, namespace: "team-a" } };
@@ -268,6 +302,7 @@ function relayRequest(registryHost: string, call: Call): Buffer {
     meta: field(UNKNOWN_FIELD, call.response),
     xr: call.xr,
     observed: { "hook-existing": existing },
+    desired: call.desired,
     input,
     pullSecret: call.pullSecret,
   });

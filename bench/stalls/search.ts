@@ -52,7 +52,7 @@ export async function searchSample(
   const failedParts = new Map<string, number>();
   const found: Cost[] = [];
   try {
-    for (const { path, inflations } of partsOf(tree)) {
+    for (const { path, inflations } of sample.parts ?? partsOf(tree)) {
       const { text } = await meter.measure(sample.request(unchanged));
       requireResponse(sample.name, sample.response ?? MODULE_RAN, text);
       const costs = new Map<string, Cost>();
