@@ -41,7 +41,7 @@ export function admitObserved(
     "require-refused",
     `module ${module} would receive an observed ${escaped(kind ?? "resource", 512)} that is neither in the XR's namespace nor controlled by the XR, which no policy can permit: remove it from the XR's spec.crossplane.resourceRefs`,
     {
-      detail: `the refused object is ${quoted(name, 253)} in observed.resources[${quoted(key, 253)}]; in a handwritten request, set its metadata.namespace`,
+      detail: `the refused object is ${quoted(name, 253)} in observed.resources[${quoted(key, 253)}]; in a handwritten file, set its metadata.namespace if its kind is namespaced`,
     },
   );
 }
