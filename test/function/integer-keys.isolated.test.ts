@@ -7,7 +7,7 @@ import { decodePart } from "../../src/function/protobuf/same-struct.js";
 import {
   hideInStruct,
   restoreSecrets,
-} from "../../src/function/restricted/secrets.js";
+} from "../../src/function/secrets/hidden-secrets.js";
 import { requestJson } from "../../src/function/secrets/request-json.js";
 import { objectFrom } from "../../src/util/formats/json.js";
 import { keptBytes } from "../support/heap.js";

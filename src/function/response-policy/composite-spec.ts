@@ -4,7 +4,7 @@ import { EMPTY_PART, type Part, sameStruct } from "../protobuf/same-struct.js";
 import { findValue } from "../protobuf/struct-path.js";
 import { contentOf } from "../protobuf/value-content.js";
 import type { ScannedRequest } from "../request/request.js";
-import { visibleStruct } from "../restricted/index.js";
+import { visibleStruct } from "../secrets/hidden-secrets.js";
 import { bodyOf } from "../state/resource.js";
 import { stateOf } from "../state/state.js";
 

@@ -7,4 +7,3 @@
  */
 export { rebuildResponse } from "./rebuild-response.js";
 export { restrictRequest } from "./restrict-request.js";
-export { visibleStruct } from "./secrets.js";

@@ -33,7 +33,11 @@ import {
   sameStruct,
   sizeOf,
 } from "../protobuf/same-struct.js";
-import { hideInStruct, mayHaveSecrets, restoreSecrets } from "./secrets.js";
+import {
+  hideInStruct,
+  mayHaveSecrets,
+  restoreSecrets,
+} from "../secrets/hidden-secrets.js";
 
 /**
  * Three versions of a request value: as Crossplane sent it, as the module received it, and as the

@@ -32,7 +32,7 @@ import { encodeResource, readResource } from "../state/resource.js";
 import { chunksOf, type Part } from "../protobuf/same-struct.js";
 import { IdentityResolver } from "../state/identity.js";
 import { withoutUids } from "./hide-uids.js";
-import { mayHaveSecrets, visibleStruct } from "./secrets.js";
+import { mayHaveSecrets, visibleStruct } from "../secrets/hidden-secrets.js";
 
 type RequestPolicy = Pick<ResponsePolicy, "mayHaveAdded">;
 

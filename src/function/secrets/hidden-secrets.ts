@@ -1,5 +1,5 @@
 /**
- * Removes the Secrets inside a decoded object, and restores them in the version that a module
+ * Removes the Secrets inside a decoded object, and restores them in the version that a restricted module
  * returns.
  */
 import { isDeepStrictEqual } from "node:util";
@@ -16,7 +16,7 @@ import {
   createSecretFilter,
   embedsSecret,
   isSecretObject,
-} from "../secrets/secret-fields.js";
+} from "./secret-fields.js";
 import { encodeStruct } from "../protobuf/encode-struct.js";
 import { decodePart, type Part } from "../protobuf/same-struct.js";
 
