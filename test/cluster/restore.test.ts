@@ -3,9 +3,11 @@ import { expect, it, onTestFinished } from "vitest";
 
 import { codeBlock } from "../support/code-blocks.js";
 import { API_VERSION, define } from "./definitions.js";
+import { hookStepWithoutProfile } from "./hook-step.js";
 import { create, createNamespace, kubectl, list } from "./kubectl.js";
 import { publishModules, stepOf } from "./modules.js";
 import { runOptions } from "./options.js";
+import { encodeResponse, replayScript } from "./replay-module.js";
 import {
   composedIn,
   createRepository,
@@ -13,6 +15,7 @@ import {
   stepAdding,
   uidsIn,
 } from "./team.js";
+import { Tenant } from "./tenant.js";
 
 const NAMESPACE = "function-wasm-test-restore";
 const PAUSED = "crossplane.io/paused";
@@ -27,7 +30,7 @@ const SPECS = {
   },
 };
 
-await publishModules("replay-after");
+await publishModules("replay-before", "replay-hook", "replay-after");
 const { sh } = createRepository("restore");
 const xrs = () => list("restoredapps", "-n", NAMESPACE);
 const annotate = (text: string) =>
@@ -130,4 +133,62 @@ it("restores XRs whose module is in their status, during a canary, and recreates
     stable,
   ]);
   expect(follow("--subresource status")).not.toMatch(/patched|created/u);
+});
+
+it("restores a claim whose module observes a cluster-scoped resource, and recreates no resource", async () => {
+  const rules = codeBlock("docs/tenants.md", "cedar", "objectNamespace");
+  define("RestoredSite", "Claim", [
+    stepOf("replay-before"),
+    hookStepWithoutProfile(rules.replaceAll("core/Service", "core/ConfigMap")),
+  ]);
+  const composing = (name: string, resource: object) =>
+    encodeResponse({
+      desired: { resources: { [name]: { resource, ready: "READY_TRUE" } } },
+    });
+  const settings = composing("settings", {
+    apiVersion: "apiextensions.crossplane.io/v1beta1",
+    kind: "EnvironmentConfig",
+  });
+  const script = { before: replayScript("before", settings) };
+  const tenant = new Tenant("RestoredSiteClaim", { script });
+  const { namespace } = tenant;
+  const own = composing("own", {
+    apiVersion: "v1",
+    kind: "ConfigMap",
+    metadata: { namespace },
+  });
+  tenant.setHook(
+    { hook: replayScript("hook", own) },
+    stepOf("replay-hook").input.module.oci.ref,
+  );
+  const selector = `--selector=crossplane.io/claim-namespace=${namespace}`;
+  const composed = () =>
+    list("environmentconfigs,configmaps", "-n", namespace, selector);
+  await expect.poll(composed).toHaveLength(2);
+  const followForSite = (text: string) =>
+    follow(text, (block) => block.replaceAll("composite", "restoredsites"));
+
+  followForSite("kubectl get composite");
+  const backup = composed();
+  const claims = list("restoredsiteclaims", "-n", namespace);
+  kubectl(["delete", "restoredsiteclaims", "--all", "-n", namespace]);
+  await expect.poll(() => list("restoredsites")).toEqual([]);
+  await expect.poll(composed).toEqual([]);
+
+  restore(backup);
+  const uids = composed().map(({ metadata }) => metadata.uid);
+  followForSite("--subresource status");
+  followForSite("crossplane.io/paused-");
+  restore(claims);
+
+  const adopted = () =>
+    composed()
+      .filter(({ metadata }) => metadata.ownerReferences)
+      .map(({ metadata }) => metadata.uid);
+  await expect.poll(adopted).toEqual(uids);
+  await expect
+    .poll(() => list("restoredsiteclaims", "-n", namespace).map(isSynced))
+    .toEqual([true]);
+  expect(list("restoredsites").map(isSynced)).toEqual([true]);
+  expect(composed()).toHaveLength(2);
 });

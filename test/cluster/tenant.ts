@@ -18,6 +18,7 @@ interface Condition {
   type: string;
   status: string;
   message?: string;
+  observedGeneration?: number;
 }
 
 export class Tenant {
@@ -49,7 +50,7 @@ export class Tenant {
 
   /** A condition of the XR; for a claim, of the claim's XR. */
   condition(type: string): Condition | undefined {
-    const conditions: Condition[] = this.#composite().status.conditions;
+    const conditions: Condition[] = this.composite().status.conditions;
     return conditions.find((each) => each.type === type);
   }
 
@@ -68,7 +69,8 @@ export class Tenant {
     return list("events", "-n", this.namespace, "--field-selector", fields);
   }
 
-  #composite() {
+  /** The XR; for a claim, the claim's XR. */
+  composite() {
     const get = (kind: string, name: string) => {
       const object = `${kind}.v1.example.crossplane.io/${name}`;
       return JSON.parse(
