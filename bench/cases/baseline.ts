@@ -45,9 +45,8 @@ const FIFTY_RESOURCES: Load = { concurrency: 16, roundCalls: 200 };
 const SMALL_CALLS: Load = { concurrency: 64, roundCalls: 1_000 };
 /** Leaves room for the noise between two runs of one build. */
 const MAX_CPU_RATIO = 1.05;
-const LABELS = "a tenant's labels";
-/** Builds up to `b0a27f27` did not compare a labelled resource with the earlier step's. */
-const MAX_LABELS_CPU_RATIO = 1.25;
+/** Builds up to `31691932` did not check a tenant's observed resources. */
+const MAX_LABELS_CPU_RATIO = 1.1;
 
 /**
  * The CPU time and the throughput of ordinary calls, compared with `BASELINE_PROGRAM`. Without that, it
@@ -77,7 +76,7 @@ export const baseline: Case = {
       },
       "a tenant's named permit": tenantStep(registry),
       "a tenant's 50 required resources": withRequired(tenantStep(registry)),
-      [LABELS]: { ...labelling, compositionPolicy: ONLY_PULL },
+      "a tenant's labels": { ...labelling, compositionPolicy: ONLY_PULL },
       "labels under the restricted profile": {
         ...labelling,
         compositionPolicy: ONLY_PULL + BY_NAME,
@@ -189,7 +188,7 @@ async function compare(
       perCallUs,
       formatUs,
       against,
-      subject.endsWith(LABELS) ? MAX_LABELS_CPU_RATIO : MAX_CPU_RATIO,
+      subject.includes("labels") ? MAX_LABELS_CPU_RATIO : MAX_CPU_RATIO,
     ),
     ratioRow(
       `${subject}: throughput, ${load.concurrency} concurrent`,

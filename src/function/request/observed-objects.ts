@@ -21,12 +21,15 @@ export function* observedObjectsIn(
   const headers = new HeaderReader();
   let xrUid: string | undefined;
   for (const [key, resource] of resources) {
-    const { kind, name, namespace } = headers.read(resource);
-    const isControlled = () => {
-      xrUid ??= stringAt(composite, "metadata", "uid");
-      return xrUid !== "" && controllerUidOf(resource) === xrUid;
+    yield {
+      key,
+      namespace: headers.namespaceOf(resource),
+      isControlled() {
+        xrUid ??= stringAt(composite, "metadata", "uid");
+        return xrUid !== "" && controllerUidOf(resource) === xrUid;
+      },
+      header: () => headers.read(resource),
     };
-    yield { key, kind, name, namespace, isControlled };
   }
 }
 

@@ -7,13 +7,12 @@ import { AdmissionError } from "../../error.js";
 export interface ObservedObject {
   /** The composition resource name. */
   readonly key: string;
-  /** Null = the object has no valid apiVersion and kind. */
-  readonly kind: ResourceKind | null;
-  readonly name: string;
   /** "" for a cluster-scoped object. */
   readonly namespace: string;
   /** Whether the XR is its controller. Most objects are accepted without decoding their owners. */
   readonly isControlled: () => boolean;
+  /** For a refusal. `kind` is null if the object has no valid apiVersion and kind. */
+  readonly header: () => { kind: ResourceKind | null; name: string };
 }
 
 /**
@@ -35,13 +34,13 @@ export function admitObserved(
     if (refused === undefined || object.key < refused.key) refused = object;
   }
   if (refused === undefined) return;
-  const { key, kind, name } = refused;
+  const { kind, name } = refused.header();
   // The tenant reads the message, so only the log names the object.
   throw new AdmissionError(
     "require-refused",
     `module ${module} would receive an observed ${escaped(kind ?? "resource", 512)} that is neither in the XR's namespace nor controlled by the XR, which no policy can permit: remove it from the XR's spec.crossplane.resourceRefs`,
     {
-      detail: `the refused object is ${quoted(name, 253)} in observed.resources[${quoted(key, 253)}]; in a handwritten file, set its metadata.namespace if its kind is namespaced`,
+      detail: `the refused object is ${quoted(name, 253)} in observed.resources[${quoted(refused.key, 253)}]; in a handwritten file, set its metadata.namespace if its kind is namespaced`,
     },
   );
 }
