@@ -54,7 +54,9 @@ export function planOf(
   );
 }
 
-export function observedResources({ observed }: Reconcile): ResourcesByName {
+export function observedResources({
+  observed,
+}: Pick<Reconcile, "observed">): ResourcesByName {
   return new Map([...observed].map(([name, { object }]) => [name, object]));
 }
 

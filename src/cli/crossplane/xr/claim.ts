@@ -1,4 +1,4 @@
-import type { JsonObject } from "@bufbuild/protobuf";
+import type { JsonObject, JsonValue } from "@bufbuild/protobuf";
 
 import { escaped } from "../../../common/errors.js";
 import { FileError } from "../../files/error.js";
@@ -18,6 +18,12 @@ const CLAIM_ONLY_FIELDS = [
   "publishConnectionDetailsTo",
   "resourceRef",
   "writeConnectionSecretToRef",
+];
+
+/** Crossplane sets these on a claim's XR. */
+export const CLAIM_LABELS = [
+  "crossplane.io/claim-name",
+  "crossplane.io/claim-namespace",
 ];
 
 /** The labels and annotations that Crossplane does not copy from a claim to its XR. */
@@ -54,23 +60,35 @@ export function claimRefusal(claim: KubernetesObject, kind: string): FileError {
   );
 }
 
-/** Returns what Crossplane's `ServerSideCompositeSyncer` applies to a claim's XR. */
+/**
+ * Returns what Crossplane's `ServerSideCompositeSyncer` applies to a claim's XR. Nulls and absent labels
+ * stay, because they decide what an apply removes from the claim.
+ */
 export function xrOfClaim(
   claim: KubernetesObject,
-  { annotations, apiVersion, kind, name }: KubernetesObject,
+  stored: KubernetesObject,
 ): KubernetesObject {
-  const storedName = [...annotations].filter(
+  const { apiVersion, kind, name } = stored;
+  const { annotations, labels } = objectOrEmpty(claim.object["metadata"]);
+  const storedName = [...stored.annotations].filter(
     ([key]) => key === "crossplane.io/external-name",
   );
-  const copied = (entries: ReadonlyMap<string, string>) =>
-    Object.fromEntries([...entries].filter(([key]) => !RESERVED_KEY.test(key)));
+  const copied = (map: JsonValue | undefined) =>
+    Object.fromEntries(
+      Object.entries(objectOrEmpty(map)).filter(
+        ([key]) => !RESERVED_KEY.test(key),
+      ),
+    );
   return withObject(claim, {
     apiVersion,
     kind,
     metadata: {
       name,
-      labels: copied(claim.labels),
-      annotations: copied(new Map([...claim.annotations, ...storedName])),
+      ...(labels !== undefined && { labels: labels && copied(labels) }),
+      annotations: {
+        ...copied(annotations),
+        ...Object.fromEntries(storedName),
+      },
     },
     spec: CLAIM_ONLY_FIELDS.reduce(
       without,

@@ -4,6 +4,7 @@ import type {
   RunFunctionRequest,
   RunFunctionResponse,
 } from "../../../gen/run_function_pb.js";
+import type { ResourcesByName } from "../../crossplane/reconcile.js";
 import type { XrStyle } from "../../crossplane/xr/own-fields.js";
 import type { Recording } from "../../files/requests/recorded-requests.js";
 import type { SwitchedStep } from "../shared/switch-warnings.js";
@@ -41,6 +42,8 @@ export interface Sample {
   readonly isBaseline?: boolean;
   /** Whether the exported XR shows that it already fails in the cluster. */
   readonly isBroken?: boolean;
+  /** Whether the gate's pull request creates the XR, so that a failure counts even if both sides have it. */
+  readonly isNew?: boolean;
   /** Why the XR may run another revision. Its state in the cluster then shows nothing about this one. */
   readonly heldReason?: string | undefined;
   /** Whether only the new Composition's labels match its revision selector. */
@@ -93,6 +96,11 @@ export interface StoppedXr {
   readonly exemption: Exemption | null;
 }
 
+/** An exported XR whose file the pull request deletes. */
+export interface DeletedXr extends Pick<Sample, "missing" | "name"> {
+  readonly resources: ResourcesByName;
+}
+
 export type Exemption = "paused" | "deleting" | "not-synced" | "manual";
 
 /** The requests selected for a comparison. */
@@ -103,6 +111,7 @@ export interface Samples<T = Sample> {
   readonly unaffected: readonly Unaffected[];
   /** These XRs may also be in the other lists. */
   readonly stopped?: readonly StoppedXr[];
+  readonly deleted?: readonly DeletedXr[];
   /** One-line notes that apply to the whole comparison. */
   readonly notes: readonly string[];
   readonly replacement?: ReplacedSteps | undefined;

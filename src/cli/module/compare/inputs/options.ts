@@ -150,6 +150,7 @@ function addRecordingOptions(command: Command): void {
         .argParser(append)
         .conflicts([
           "xrs",
+          "deployedXrs",
           "composition",
           "function",
           "functions",
@@ -171,7 +172,11 @@ function addExportOptions(command: Command): void {
   command
     .option(
       "--xrs <paths...>",
-      "YAML files or directories of XRs, from kubectl get -o yaml; an XR or claim from Git replaces its export",
+      "YAML files or directories of XRs, from kubectl get -o yaml; an XR or claim from Git replaces its export, and needs --deployed-xrs",
+    )
+    .option(
+      "--deployed-xrs <paths...>",
+      "the same XRs and claims from Git, as they were before the pull request; shows which fields and XRs it removes",
     )
     .option("--composition <file>", "YAML file or directory of Compositions")
     .option(

@@ -48,6 +48,9 @@ export function summaryOf(
 ): string {
   const { changed, fails, recovers, same, total, unknown } = countOf(findings);
   const unstable = findings.filter(isOnlyUnstable).length;
+  const newFails = findings.filter(
+    ({ isNew, verdict }) => isNew && verdict === "fails",
+  ).length;
   const some = (count: number, one: string, many = one) =>
     count === 0 ? [] : [`${count} ${count === 1 ? one : many}`];
   const verdicts = [
@@ -59,7 +62,8 @@ export function summaryOf(
       "of them fail with both",
     ),
     ...some(changed, "changed"),
-    ...some(fails, "fails that ran before", "fail that ran before"),
+    ...some(fails - newFails, "fails that ran before", "fail that ran before"),
+    ...some(newFails, "fails for a new XR", "fail for new XRs"),
     ...some(recovers, "runs that failed before", "run that failed before"),
     ...some(unstable, "inconclusive only in unstable fields"),
     ...some(unknown - unstable, "could not be compared"),

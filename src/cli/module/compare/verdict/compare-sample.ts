@@ -224,11 +224,11 @@ export function createComparer(
     needs.push({
       required: unmatched.map((one) => redactSelector(one, redact)),
     });
-    const { isCreation, step } = sample;
+    const { isCreation, isNew = false, step } = sample;
     const marked = failsOnlyHere(sample, rounds)
       ? asContradiction(finding)
       : finding;
-    return { ...redactFinding(marked, redact), isCreation, step };
+    return { ...redactFinding(marked, redact), isCreation, isNew, step };
   };
 }
 

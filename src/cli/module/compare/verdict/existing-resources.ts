@@ -17,7 +17,7 @@ import { type PipelineEnd, runLaterSteps } from "../run/pipeline-rounds.js";
 import type { Round, SkippedStep } from "../run/rounds.js";
 import { SIDES } from "../sides.js";
 import { serverOf } from "../versions.js";
-import { withHeldProblem } from "./changed-xr.js";
+import { withHeldProblem } from "./xr-edits.js";
 import { effectOf } from "./effects.js";
 import { desiredStates, type Evaluation } from "./evaluation.js";
 import {
@@ -48,7 +48,8 @@ export async function checkExistingResources(
   const omitted = omittedResources(round);
   if (omitted.length === 0) return finding;
   // The export of a moved XR does not show that a step of these pipelines composes them.
-  if (pipelines?.isMoved && (finding.verdict === "unknown" || finding.doubt))
+  const isMoved = pipelines?.isMoved === true || sample.isPromoted === true;
+  if (isMoved && (finding.verdict === "unknown" || finding.doubt))
     return finding;
   if (pipelines === undefined || pipelines.lacksInput)
     return noteOtherStep(finding, omitted);

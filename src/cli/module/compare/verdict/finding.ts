@@ -14,7 +14,10 @@ import type { Sample } from "../samples.js";
 import { SIDES } from "../sides.js";
 
 /** The result of comparing both modules for one XR. */
-export interface Finding extends Pick<Sample, "isCreation" | "name" | "step"> {
+export interface Finding extends Pick<
+  Sample,
+  "isCreation" | "isNew" | "name" | "step"
+> {
   /**
    * `fails`: only the new module returns a fatal result, or a response that Crossplane rejects.
    * `recovers`: only the old module returns a fatal result.

@@ -59,9 +59,10 @@ function findRejections(
   const { reconcile, round, sample } = evaluation;
   if (round.new.failure !== null || finding.verdict === "unknown") return NONE;
   const worksToday = sample.isBaseline === true && !sample.isBroken;
+  const mustWork = worksToday || sample.isNew === true;
   const hasNewState =
     finding.verdict === "recovers" || appliedDifferences(finding).length > 0;
-  if (!hasNewState && !worksToday) return NONE;
+  if (!hasNewState && !mustWork) return NONE;
 
   const desired = desiredStates(evaluation);
   const current = rejectionsOf(
@@ -71,10 +72,12 @@ function findRejections(
   );
   if (current.length === 0) return NONE;
   const previous = rejectionsOf(reconcile, desired.old, kinds);
-  const tolerated = worksToday
+  const tolerated = mustWork
     ? previous.filter((one) => isRepaired(one, evaluation))
     : previous;
   const added = newRejections(current, tolerated);
+  // A new XR has no export that an equal rejection would contradict.
+  if (sample.isNew) return { added, shared: [] };
   return { added, shared: added.filter((one) => isAmong(one, previous)) };
 }
 

@@ -27,7 +27,7 @@ import {
 
 export function checkSkippedSteps(
   finding: Finding,
-  { round, sample: { pipelines } }: Evaluation,
+  { round, sample: { isCreation, isPromoted, pipelines } }: Evaluation,
 ): Finding {
   const {
     old: { skipped: before = [] },
@@ -71,6 +71,16 @@ export function checkSkippedSteps(
       checked = withDoubt(
         checked,
         `${MOVE_TEXT} a pipeline whose step ${quoted(step.name)} was not run, because ${reason}. If it keeps the XR's resources, pass --skip-function`,
+      );
+    else if (
+      isPromoted &&
+      !isCreation &&
+      !step.isSkipped &&
+      isUnpredictable(step)
+    )
+      checked = withDoubt(
+        checked,
+        `the new labels move it to a pipeline whose step ${quoted(step.name)} was not run, because ${reason}. If it keeps the XR's resources, pass --skip-function`,
       );
     else if (edits.length > 0 && !step.isSkipped)
       checked = withDoubt(

@@ -3,7 +3,7 @@
  * inconclusive. Most of the rules are in the files beside this one.
  *
  * - It fails if its new pipeline fails or is rejected, or if only the new side deletes a resource or
- *   leaves it behind. `failStoppedXrs` later also fails it if its XRD stops it.
+ *   leaves it behind, as a deleted file does. `failStoppedXrs` later also fails it if its XRD stops it.
  * - It is inconclusive if both sides lose a resource, or the responses do not otherwise predict what
  *   happens in the cluster. `unproven` records such a doubt. A failure or a loss that was found stands
  *   despite it, unless an edited step could not run.
@@ -18,9 +18,10 @@ import type { CompareContext } from "../context.js";
 import type { VerdictOptions } from "../inputs/options.js";
 import { callsText } from "../run/obstacles.js";
 import type { Round } from "../run/rounds.js";
-import type { Sample } from "../samples.js";
+import type { DeletedXr, Sample } from "../samples.js";
 import { acceptLosses, isAccepted } from "./allow-delete.js";
-import { checkXrEdits, withHeldProblem } from "./changed-xr.js";
+import { checkXrEdits, withHeldProblem } from "./xr-edits.js";
+import { deletionFinding } from "./deleted-xr.js";
 import { checkDenials } from "./denials.js";
 import { withEffects } from "./effects.js";
 import type { Evaluation } from "./evaluation.js";
@@ -73,6 +74,15 @@ export async function decide(
   finding = acceptLosses(finding, allowDelete);
   if (options.allowGenerated) finding = acceptGenerated(finding);
   return options.allowChanges ? requireProof(finding) : finding;
+}
+
+/** Applies the rules to an XR whose file is deleted. */
+export function decideDeletion(
+  deleted: DeletedXr,
+  { allowChanges, allowDelete = [] }: VerdictOptions,
+): Finding {
+  const finding = acceptLosses(deletionFinding(deleted), allowDelete);
+  return allowChanges ? requireProof(finding) : finding;
 }
 
 /**
@@ -148,10 +158,13 @@ function checkMissingData(
   return reason === undefined ? finding : unproven(finding, reason);
 }
 
-/** If both sides fail for an XR that is Synced, they lack something that the cluster has. */
+/** A new XR must work. If both sides fail for an XR that is Synced, they lack something that the cluster has. */
 function checkSharedFailure(finding: Finding, sample: Sample): Finding {
-  const { heldReason, isSynced } = sample;
-  if (!isSynced || !failsWithBoth(finding)) return finding;
+  const { heldReason, isNew, isSynced } = sample;
+  if (!failsWithBoth(finding)) return finding;
+  if (isNew)
+    return { ...finding, verdict: "fails", reason: finding.failure ?? null };
+  if (!isSynced) return finding;
   if (heldReason !== undefined)
     return withHeldProblem(
       finding,

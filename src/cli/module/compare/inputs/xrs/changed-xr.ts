@@ -21,7 +21,7 @@ import {
 } from "../../../../pipeline/read-xr.js";
 import type { RequestFiles } from "../../../../pipeline/request-files.js";
 import type { XrEdit } from "../../pipelines.js";
-import { appliedTo, lastApplied } from "./applied-xr.js";
+import { appliedTo } from "./applied-xr.js";
 import { editsBetween } from "./field-edits.js";
 
 /** What an XR leaves. Leaving a Composition also leaves its revision. */
@@ -34,11 +34,8 @@ export interface ChangedXr {
   readonly found: ExportedXr;
   readonly xrEdits: readonly XrEdit[];
   readonly move: Move;
-  /**
-   * Like `found`, if the record of the last apply is out of date, as it is after a switch to
-   * server-side apply.
-   */
-  readonly withoutRecord?: ExportedXr | undefined;
+  /** Whether the pull request creates the XR, so that a failure counts even if both sides have it. */
+  readonly isNew?: boolean;
 }
 
 /** Whether the XR's file or its XRD changes its fields, or the pipeline that it selects. */
@@ -49,29 +46,34 @@ export function isChanged({
   return move !== null || xrEdits.length > 0;
 }
 
-/**
- * @param replaced the export that `given` replaces
- * @throws FileError file-invalid
- */
+/** An XR of `--xrs`, with its other versions. */
+export interface GivenXr extends ExportedXr {
+  /** The export that `xr` replaces. */
+  readonly replaced?: KubernetesObject | undefined;
+  /** Its file before the pull request, if `xr` is from Git. */
+  readonly deployed?: KubernetesObject | undefined;
+}
+
+/** @throws FileError file-invalid */
 export function changedXr(
-  given: ExportedXr,
-  replaced: KubernetesObject | undefined,
+  { deployed, replaced, ...given }: GivenXr,
   files: RequestFiles,
 ): ChangedXr {
   const { definition } = files;
-  const isFromGit = replaced !== undefined && storedUid(given.xr.object) === "";
-  const previous = isFromGit ? lastApplied(replaced) : null;
-  const found = withDefinition(
-    isFromGit ? appliedTo(replaced, given, previous, definition) : given,
-    files,
-  );
-  if (storedUid(found.xr.object) === "")
-    return { exported: found, found, xrEdits: [], move: null };
+  const xr =
+    replaced && deployed ? appliedTo(replaced, deployed, given.xr) : given.xr;
+  const found = withDefinition({ ...given, xr }, files);
+  if (storedUid(xr.object) === "") {
+    const isNew =
+      given.assigned.length === 0 &&
+      !isDeepStrictEqual(xr.object, deployed?.object);
+    return { exported: found, found, xrEdits: [], move: null, isNew };
+  }
 
   const exported = { ...found, xr: replaced ?? given.xr };
   // The deployed XRD has already defaulted and pruned the export, so a difference shows an edit.
   const redefined = replaced ? quietlyDefined(exported, definition) : found;
-  const hasNoDefaults = isFromGit && previous === null && definition === null;
+  const hasNoDefaults = deployed !== undefined && definition === null;
   const xrEdits = [
     ...editsBetween(exported, redefined, "xrd"),
     ...editsBetween(redefined, found, "file").map((edit) => ({
@@ -80,14 +82,7 @@ export function changedXr(
         hasNoDefaults && edit.change === "removed" && edit.path[0] === "spec",
     })),
   ];
-  const changed = { exported, xrEdits, ...selectionOf(exported, found) };
-  if (previous === null || definition === null) return changed;
-  const alone = quietlyDefined(
-    appliedTo(exported.xr, given, null, definition),
-    definition,
-  );
-  const { found: withoutRecord, move } = selectionOf(exported, alone);
-  return move === "composition" ? changed : { ...changed, withoutRecord };
+  return { exported, xrEdits, ...selectionOf(exported, found) };
 }
 
 /** The warnings about an export would be false if its file corrects it. */

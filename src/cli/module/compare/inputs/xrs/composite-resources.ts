@@ -1,5 +1,5 @@
 import { escaped, listed, quoted } from "../../../../../common/errors.js";
-import { isSameKind } from "../../../../crossplane/kinds.js";
+import { isSameKind, storedUid } from "../../../../crossplane/kinds.js";
 import { candidateOf } from "../../../../crossplane/selection.js";
 import type { Search } from "../../../../files/directories/input-files.js";
 import { FUNCTIONS, xrsOfKinds } from "../../../../files/directories/wanted.js";
@@ -19,11 +19,16 @@ import {
   functionsFile,
 } from "../../../../pipeline/functions.js";
 import type { PipelineOptions } from "../../../../pipeline/pipeline-options.js";
-import { isNamed, requireName } from "../../../../pipeline/read-xr.js";
+import {
+  type ExportedXr,
+  isNamed,
+  requireName,
+} from "../../../../pipeline/read-xr.js";
 import type { RequestFiles } from "../../../../pipeline/request-files.js";
 import { selectSteps } from "../../../../pipeline/skipped-functions.js";
 import type { CompareContext } from "../../context.js";
 import type {
+  DeletedXr,
   PendingSample,
   ReplacedSteps,
   Samples,
@@ -38,6 +43,12 @@ import {
   untouchedCompositions,
 } from "./composition-files.js";
 import { readDefinitions } from "./definitions.js";
+import { deletionResult } from "./deleted-xr.js";
+import {
+  type Deployed,
+  readDeployedXrs,
+  refuseReplacingFiles,
+} from "./deployed-xrs.js";
 import { stepKeyOf } from "./pending-samples.js";
 import { createPinnedCheck } from "./pinned-module.js";
 import { callsServer } from "./routes.js";
@@ -95,8 +106,13 @@ export async function compositionSamples(
           modules,
           versions,
         );
+  const wanted = xrsOfKinds(types.map(({ kind }) => kind));
   const all = await withFlagPrefix("--xrs", () =>
-    readXrs(options.xrs, xrsOfKinds(types.map(({ kind }) => kind)), search),
+    readXrs(options.xrs, wanted, search),
+  );
+  if (options.deployedXrs === undefined) refuseReplacingFiles(all);
+  const deployedOf = await withFlagPrefix("--deployed-xrs", () =>
+    readDeployedXrs(options.deployedXrs ?? [], all, wanted, search),
   );
   // Two XRs without a name would count as copies of one.
   for (const { xr } of all)
@@ -134,18 +150,20 @@ export async function compositionSamples(
   const unusable: Unusable[] = [];
   const unaffected: Unaffected[] = [];
   const stopped: StoppedXr[] = [];
+  const deleted: DeletedXr[] = [];
   const otherComposition: string[] = [];
   const withoutStep: string[] = [];
   const names = new Set(all.map(({ xr }) => `${xr.kind}/${xr.name}`));
-  for (const { file, name, replaced, ...found } of selected(
-    exported,
-    options,
-  )) {
+  for (const found of selected(exported, options)) {
+    const { file, name, replaced } = found;
     const reason = missingXrOfClaim(replaced ?? found.xr, names, types);
     const ownFiles = { ...files, definition: definitionOf(found.xr) };
     const results: readonly SampleResult[] =
       reason === null
-        ? await samplesOf(name, found, replaced, { ...shared, files: ownFiles })
+        ? await resultsOf(found, deployedOf(found), {
+            ...shared,
+            files: ownFiles,
+          })
         : [{ kind: "unusable", reason }];
     const { name: xrName, namespace } = found.xr;
     const exportedXr = {
@@ -160,6 +178,7 @@ export async function compositionSamples(
       else if (result.kind === "unaffected")
         unaffected.push({ name, reason: result.reason });
       else if (result.kind === "stopped") stopped.push({ ...result, name });
+      else if (result.kind === "deleted") deleted.push({ ...result, name });
       else unusable.push({ ...result, name });
   }
   const skipped = [
@@ -169,7 +188,7 @@ export async function compositionSamples(
     ),
     ...skippedNote(withoutStep, whyNoStep(shared)),
   ];
-  if (samples.length + unusable.length + unaffected.length === 0)
+  if ([samples, unusable, unaffected, deleted].flat().length === 0)
     throw new FileError(
       "file-invalid",
       `--xrs: ${["expected composite resources to compare, got none", ...skipped].join("; ")}`,
@@ -189,9 +208,23 @@ export async function compositionSamples(
     unusable: [...unusable, ...untested.unusable],
     unaffected,
     stopped,
+    deleted,
     notes: [...promotionNote(samples), ...untested.notes, ...notes, ...skipped],
     replacement: replacementOf(samples, shared),
   };
+}
+
+async function resultsOf(
+  { assigned, isLegacy, mayBeLegacy, name, replaced, xr }: NamedXr & ExportedXr,
+  deployed: Deployed,
+  shared: Shared,
+): Promise<readonly SampleResult[]> {
+  const found = { assigned, isLegacy, mayBeLegacy, xr };
+  const stored = replaced ?? xr;
+  if (deployed.kind === "deleted" && storedUid(stored.object) !== "")
+    return [deletionResult({ ...found, xr: stored }, shared)];
+  const file = deployed.kind === "file" ? deployed.file : undefined;
+  return await samplesOf(name, { ...found, replaced, deployed: file }, shared);
 }
 
 function promotionNote(samples: readonly PendingSample[]): string[] {

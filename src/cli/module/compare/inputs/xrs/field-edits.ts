@@ -52,7 +52,8 @@ export function xrEditText(edits: readonly XrEdit[]): string {
   }).join(", and ");
 }
 
-function editsBelow(
+/** Compares two values, whose own path is `path`. */
+export function editsBelow(
   path: FieldEdit["path"],
   before: JsonValue | undefined,
   after: JsonValue | undefined,

@@ -27,10 +27,11 @@ interface Target {
  * Creates a function that returns a file's object with the kind, name and namespace of its export.
  * A new object is returned as it is.
  * @throws FileError file-invalid from that function, if a file may be that of an export, but differs in
- * its namespace or API version
+ * its namespace or, without `anyVersion`, in its API version
  */
 export function createExportMatcher(
   exports: readonly KubernetesObject[],
+  { anyVersion = false } = {},
 ): (fromGit: KubernetesObject) => KubernetesObject {
   const targets = Map.groupBy(exports.flatMap(targetsOf), ({ key }) => key);
   return (fromGit) => {
@@ -51,7 +52,7 @@ export function createExportMatcher(
     const other = matching.find(
       ({ xr }) => xr.apiVersion !== fromGit.apiVersion,
     );
-    if (other !== undefined)
+    if (other !== undefined && !anyVersion)
       throw mismatch(
         fromGit,
         `expected the apiVersion of its export, ${escaped(other.xr.apiVersion)}, got ${escaped(fromGit.apiVersion)}: export the XR only in the version of its Composition, and write the file in that version`,
@@ -84,6 +85,6 @@ function mismatch(fromGit: KubernetesObject, problem: string): FileError {
   const { kind, name, root } = fromGit;
   return new FileError(
     "file-invalid",
-    `${root.where}: ${escaped(`${kind} ${name}`)} cannot replace its export: ${problem}`,
+    `${root.where}: ${escaped(`${kind} ${name}`)} does not match its export: ${problem}`,
   );
 }

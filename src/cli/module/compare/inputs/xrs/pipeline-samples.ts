@@ -4,6 +4,7 @@ import { isDeepStrictEqual } from "node:util";
 import type { JsonObject } from "@bufbuild/protobuf";
 
 import { escaped, quoted } from "../../../../../common/errors.js";
+import { isDeleting } from "../../../../crossplane/xr/deletion.js";
 import { PAUSED_ANNOTATION } from "../../../../crossplane/xr/stored-xr.js";
 import { objectOrEmpty, without } from "../../../../files/objects/fields.js";
 import {
@@ -40,6 +41,12 @@ export async function pipelineSamples(
   );
   const compared = await findComparedSteps(old, subject, shared);
   if (!Array.isArray(compared)) return [compared];
+  if (losesComposition(subject, shared))
+    return [
+      unusable(
+        `--new-composition lacks its Composition ${quoted(composition.name)}, and deleting that deletes its revisions: keep it until its XRs have moved`,
+      ),
+    ];
   const { hold, isPromoted, staysBehind } = holdOf(subject, compared, shared);
   const heldReason =
     hold === null || shared.isCurrent(found, composition, isChanged(subject))
@@ -69,6 +76,15 @@ export async function pipelineSamples(
   // The release is compared for a later promotion, and may hide what the edit does until then.
   const meanwhile = await deployedSamples(planned, old, compared, shared);
   return [...results, ...meanwhile.flatMap(asBeforePromotion)];
+}
+
+/** A Composition owns its revisions, so no hold protects an XR from its deletion. */
+function losesComposition(
+  { composition, found }: Subject,
+  { newCompositions }: Shared,
+): boolean {
+  if (newCompositions === null || isDeleting(found.xr.object)) return false;
+  return editedCopies(composition, newCompositions).length === 0;
 }
 
 /** An edit of the XR or its XRD reaches an XR that a release does not, so both sides run the deployed pipeline. */

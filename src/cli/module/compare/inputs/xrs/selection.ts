@@ -7,6 +7,7 @@ import type { KindOptions } from "../../../../pipeline/known-kinds.js";
 import type { PipelineOptions } from "../../../../pipeline/pipeline-options.js";
 import type { RequestFiles } from "../../../../pipeline/request-files.js";
 import type {
+  DeletedXr,
   PendingSample,
   SampleChoice,
   StoppedXr,
@@ -22,6 +23,7 @@ import type { IsCurrent } from "./unaffected.js";
 export interface CompositionOptions
   extends KindOptions, SampleChoice, PipelineOptions {
   readonly xrs: readonly string[];
+  readonly deployedXrs?: readonly string[];
   readonly xrName?: string;
   readonly xrd?: readonly string[];
   readonly composition: string;
@@ -58,6 +60,7 @@ export function isSelected({ only, xrName }: CompositionOptions): boolean {
 
 export type SampleResult =
   | { readonly kind: "sample"; readonly sample: PendingSample }
+  | ({ readonly kind: "deleted" } & Omit<DeletedXr, "name">)
   | { readonly kind: "other-composition" }
   | { readonly kind: "other-module" }
   | { readonly kind: "unaffected"; readonly reason: string }

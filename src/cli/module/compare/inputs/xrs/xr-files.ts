@@ -38,6 +38,8 @@ export interface NamedXr {
   readonly file: string;
   /** The XR as the cluster stores it, if `xr` is another copy that replaces that export. */
   readonly replaced?: KubernetesObject | undefined;
+  /** The kinds of its files from Git, in their order: the XR's own, or its claim's. */
+  readonly fileKinds: readonly string[];
 }
 
 /** Crossplane's own kinds are never XRs. An XR's group may also end in crossplane.io. */
@@ -54,25 +56,42 @@ export async function readXrs(
   wanted: Wanted,
   search: Search,
 ): Promise<NamedXr[]> {
-  const xrs = await readInputs(locations, wanted, search, async (file) => {
+  const { exported = [], fromGit = [] } = Object.groupBy(
+    await readXrFiles(locations, wanted, search),
+    ({ xr }) => (storedUid(xr.object) === "" ? "fromGit" : "exported"),
+  );
+  const asExported = createExportMatcher(exported.map(({ xr }) => xr));
+  const found = new Map<string, NamedXr>();
+  for (const { file, xr: written } of [...exported, ...fromGit]) {
+    const isFromGit = storedUid(written.object) === "";
+    const xr = isFromGit ? asExported(written) : written;
+    const name = logXrOf(xr.kind, xr.namespace, xr.name) ?? "";
+    const key = `${xr.apiVersion} ${name}`;
+    const earlier = found.get(key);
+    const replaced = replacedExport(earlier, xr);
+    const fileKinds = isFromGit
+      ? [...(earlier?.fileKinds ?? []), written.kind]
+      : [];
+    found.set(key, { file, fileKinds, name, replaced, xr });
+  }
+  return [...found.values()].sort((a, b) => compare(a.name, b.name));
+}
+
+/**
+ * Returns the objects that may be XRs or claims, in the order of their files.
+ * @throws FileError
+ */
+export async function readXrFiles(
+  locations: readonly string[],
+  wanted: Wanted,
+  search: Search,
+): Promise<Pick<NamedXr, "file" | "xr">[]> {
+  const objects = await readInputs(locations, wanted, search, async (file) => {
     const text = await readExportText(file);
     if (text === "") search.onUnread?.(file, EMPTY_EXPORT);
     return parseObjects(text, file).map((xr) => ({ file, xr }));
   });
-  const { exported = [], fromGit = [] } = Object.groupBy(
-    xrs.filter(({ xr }) => !CROSSPLANE_API.test(xr.apiVersion)),
-    ({ xr }) => (storedUid(xr.object) === "" ? "fromGit" : "exported"),
-  );
-  const asExported = createExportMatcher(exported.map(({ xr }) => xr));
-  const applied = fromGit.map(({ file, xr }) => ({ file, xr: asExported(xr) }));
-  const found = new Map<string, NamedXr>();
-  for (const { file, xr } of [...exported, ...applied]) {
-    const name = logXrOf(xr.kind, xr.namespace, xr.name) ?? "";
-    const key = `${xr.apiVersion} ${name}`;
-    const replaced = replacedExport(found.get(key), xr);
-    found.set(key, { file, name, replaced, xr });
-  }
-  return [...found.values()].sort((a, b) => compare(a.name, b.name));
+  return objects.filter(({ xr }) => !CROSSPLANE_API.test(xr.apiVersion));
 }
 
 /** A newer export supersedes an earlier one. An XR from Git, or an edited copy of the export, does not. */

@@ -12,12 +12,16 @@ import { isDeleting } from "../../../../crossplane/xr/deletion.js";
 import type { KubernetesObject } from "../../../../files/objects/kubernetes-object.js";
 import { chooseComposition, serves } from "../../../../pipeline/composition.js";
 import { hasCelRules } from "../../../../pipeline/known-kinds.js";
-import type { ExportedXr } from "../../../../pipeline/read-xr.js";
 import type { RequestFiles } from "../../../../pipeline/request-files.js";
 import { MOVE_TEXT } from "../../pipelines.js";
-import { comparesCompositions, serverOf } from "../../versions.js";
-import { type ChangedXr, changedXr, isChanged } from "./changed-xr.js";
-import { editedCopies, isSameComposition } from "./composition-files.js";
+import { serverOf } from "../../versions.js";
+import {
+  type ChangedXr,
+  changedXr,
+  type GivenXr,
+  isChanged,
+} from "./changed-xr.js";
+import { fileProblem } from "./file-problems.js";
 import { hasGivenRevision, pipelineSamples } from "./pipeline-samples.js";
 import { requireSafeReason } from "./safe-reasons.js";
 import {
@@ -27,28 +31,23 @@ import {
   unusable,
 } from "./selection.js";
 import { checkStoredXr } from "./stopped.js";
-import { untouchedSamples } from "./untouched.js";
+import { untouchedSamples } from "./untouched-samples.js";
 
 const OTHER_COMPOSITION: SampleResult = { kind: "other-composition" };
 const MOVED_TO_UNKNOWN_REVISION = `${MOVE_TEXT} a revision that is not among the inputs: check it with render and that revision's Composition, and omit the file from --xrs`;
 
-/**
- * Returns one result for each compared step of the XR, or for its whole pipeline.
- * @param replaced the export that `given` replaces
- */
+/** Returns one result for each compared step of the XR, or for its whole pipeline. */
 export async function samplesOf(
   name: string,
-  given: ExportedXr,
-  replaced: KubernetesObject | undefined,
+  given: GivenXr,
   shared: Shared,
 ): Promise<readonly SampleResult[]> {
   const { files, options, types } = shared;
+  const { replaced } = given;
   // A switch from a server changes neither an XR nor an XRD.
   const mayChangeXr = serverOf(shared.compareContext.versions) === undefined;
   if (!types.some((type) => isSameKind({ ...type }, given.xr.object)))
-    return mayChangeXr
-      ? otherKindResults(given, replaced, files)
-      : [OTHER_COMPOSITION];
+    return mayChangeXr ? otherKindResults(given, files) : [OTHER_COMPOSITION];
   const type = describeType(given.xr);
   if (options.xrd !== undefined && files.definition === null) {
     const { object } = replaced ?? given.xr;
@@ -62,7 +61,9 @@ export async function samplesOf(
       `--xrd does not define ${type}, so those XRs got no defaults, pruning or validation`,
     );
   }
-  const changed = changedXr(given, replaced, files);
+  const problem = fileProblem(given, files.definition);
+  if (problem !== null) return [unusable(problem)];
+  const changed = changedXr(given, files);
   const { found } = changed;
   if (!mayChangeXr)
     return await compositionResults(
@@ -85,23 +86,24 @@ export async function samplesOf(
 
 /** No Composition is for the object's kind, so only a change of it is reported. */
 function otherKindResults(
-  given: ExportedXr,
-  replaced: KubernetesObject | undefined,
+  given: GivenXr,
   files: RequestFiles,
 ): readonly SampleResult[] {
-  if (storedUid((replaced ?? given.xr).object) === "")
+  if (storedUid((given.replaced ?? given.xr).object) === "")
     return [OTHER_COMPOSITION];
   const isDefined =
     files.definition !== null &&
     storedSchema(given.xr, files.definition) !== null;
   const definition = isDefined ? files.definition : null;
+  const problem = fileProblem(given, definition);
+  if (problem !== null) return [unusable(problem)];
   const pool = {
     ...files.pool,
     diagnostics: createDiagnostics(() => undefined),
   };
   return requireSafeReason(
     [OTHER_COMPOSITION],
-    changedXr(given, replaced, { ...files, definition, pool }),
+    changedXr(given, { ...files, definition, pool }),
   );
 }
 
@@ -137,7 +139,7 @@ async function compositionResults(
     name,
     composition,
   };
-  const isReached = isChanged(subject) || isSelected(options);
+  const isReached = isChanged(subject) || subject.isNew || isSelected(options);
   return shared.untouched.has(composition) && !isReached
     ? await untouchedSamples(shared, (own) => pipelineSamples(subject, own))
     : await pipelineSamples(subject, shared);
@@ -147,21 +149,12 @@ async function compositionResults(
 function inComposition(
   changed: ChangedXr,
   composition: KubernetesObject,
-  { compareContext, isCurrent, newCompositions }: Shared,
+  { isCurrent }: Shared,
 ): ChangedXr {
-  const { exported, move, withoutRecord } = changed;
+  const { exported, move } = changed;
   // It selects the pipeline that has produced its export.
   if (move === "revision" && isCurrent(exported, composition, true))
     return { ...changed, move: null };
   // A moved XR has never run the old side, so only its resources are compared with the export.
-  if (move !== null) return { ...changed, xrEdits: [] };
-  const isReleased =
-    !comparesCompositions(compareContext.versions) ||
-    editedCopies(composition, newCompositions ?? []).some(
-      (copy) => !isSameComposition(composition, copy),
-    );
-  // Nothing seems to change, so the comparison can check that the XR needs no field that its file lacks.
-  return withoutRecord && !isChanged(changed) && !isReleased
-    ? { ...changed, found: withoutRecord }
-    : changed;
+  return move === null ? changed : { ...changed, xrEdits: [] };
 }
