@@ -8,7 +8,7 @@ import { type Finding, withDoubt, withNotes } from "./finding.js";
 const BEFORE_PROMOTION =
   "this second result is for the deployed pipeline, which the XR runs until it is promoted";
 const HELD_REMEDY =
-  "Move the XR to the current revision first, or check the edit with render and its revision's Composition, and then omit the XR from --xrs";
+  "Move the XR to the current revision first, or check the edit with render and its revision's Composition, and then omit the XR from --xrs and --deployed-xrs";
 
 /** Names the change. An older revision may still read a field that the given one does not. */
 export function checkXrEdits(

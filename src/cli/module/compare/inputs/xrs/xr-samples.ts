@@ -34,7 +34,7 @@ import { checkStoredXr } from "./stopped.js";
 import { untouchedSamples } from "./untouched-samples.js";
 
 const OTHER_COMPOSITION: SampleResult = { kind: "other-composition" };
-const MOVED_TO_UNKNOWN_REVISION = `${MOVE_TEXT} a revision that is not among the inputs: check it with render and that revision's Composition, and omit the file from --xrs`;
+const MOVED_TO_UNKNOWN_REVISION = `${MOVE_TEXT} a revision that is not among the inputs: check it with render and that revision's Composition, and omit the file from --xrs and --deployed-xrs`;
 
 /** Returns one result for each compared step of the XR, or for its whole pipeline. */
 export async function samplesOf(
