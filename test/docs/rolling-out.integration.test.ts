@@ -2,7 +2,7 @@ import { readdirSync, readFileSync } from "node:fs";
 import { extname } from "node:path";
 
 import { create, toBinary } from "@bufbuild/protobuf";
-import { describe, expect, it, onTestFinished } from "vitest";
+import { beforeAll, describe, expect, it, onTestFinished } from "vitest";
 import { stringify } from "yaml";
 
 import { startFunction } from "../support/harness/server.js";
@@ -24,6 +24,8 @@ import {
   withBuckets,
   xr,
 } from "../support/buckets.js";
+import { cannedModule, desiring } from "../support/canned-module.js";
+import { codeBlock } from "../support/code-blocks.js";
 import { connectFunction } from "../support/harness/client.js";
 
 const XRS = [
@@ -73,7 +75,8 @@ function procedure(): string {
       .find((text) => text.startsWith(`${heading}\n`));
   const [compare, release] = textOf("docs/rolling-out.md").split("\n## 3. ");
   return [
-    compare,
+    // This section has a test of its own.
+    compare.split("\n### XRs in the repository")[0],
     section("docs/module-compare.md", "From a recording"),
     release,
     section("docs/troubleshooting.md", "Debug one request"),
@@ -197,3 +200,67 @@ describe.skipIf(!haveDockerRegistry() || missingTool("go"))(
     }, 600_000);
   },
 );
+
+describe("the job for a repository with XRs", () => {
+  const { sh, write } = useWorkspace();
+  const fileOf = (spec = {}) =>
+    stringify(xr("team-a/logs", spec, { uid: undefined }));
+
+  beforeAll(async () => {
+    const main = { apiVersion: "v1", kind: "ConfigMap", name: "logs-main" };
+    const { name, ...type } = main;
+    const annotations = { "crossplane.io/composition-resource-name": "main" };
+    const metadata = { name, namespace: "team-a", annotations };
+    write(
+      "old.wasm",
+      await cannedModule({}, { when: "versioning", then: desiring({}) }),
+    );
+    write("composition.yaml", stringify(composition({ buckets: {} })));
+    const text = { type: "string" };
+    const xrd = xrdJson(
+      { spec: { properties: { does: text, region: text } } },
+      { names: { kind: "XBucket" } },
+    );
+    write("xrd.yaml", xrd);
+    write("crds/xrd.yaml", xrd);
+    write("policy.cedar", "");
+    write("apps/logs.yaml", fileOf({ does: "versioning" }));
+    write(
+      "apps/settings.yaml",
+      stringify({ ...type, metadata: { name: "settings" } }),
+    );
+    await sh(`git init --quiet && git add apps composition.yaml
+      git -c user.name=test -c user.email=test@example.org commit --quiet --message first
+      git update-ref refs/remotes/origin/main HEAD`);
+    const crossplane = { resourceRefs: [main] };
+    write(
+      "xrs.yaml",
+      stringify(xr("team-a/logs", { does: "versioning", crossplane })),
+    );
+    write("observed.json", { ...type, metadata });
+    write("secrets.json", { apiVersion: "v1", kind: "List", items: [] });
+    write(
+      "bin/kubectl",
+      `#!/bin/sh\nfor file in "$2"/*.yaml; do echo ---; cat "$file"; done\n`,
+      0o755,
+    );
+  });
+
+  it.each(["--xrs xrs.yaml apps/", "kubectl kustomize"])(
+    "with %s stops a removed field and a deleted file",
+    async (text) => {
+      const job = () =>
+        sh(
+          `set -e; export TMPDIR=$PWD\n${codeBlock("docs/rolling-out.md", "sh", text)}`,
+        );
+      const loss = { code: 1, stdout: expect.stringMatching(/main.*removed/u) };
+
+      write("apps/logs.yaml", fileOf({ does: "versioning" }));
+      expect(await job()).toMatchObject({ code: 0 });
+      write("apps/logs.yaml", fileOf());
+      expect(await job()).toMatchObject(loss);
+      await sh("rm apps/logs.yaml");
+      expect(await job()).toMatchObject(loss);
+    },
+  );
+});
