@@ -111,8 +111,9 @@ export async function compositionSamples(
     readXrs(options.xrs, wanted, search),
   );
   if (options.deployedXrs === undefined) refuseReplacingFiles(all);
-  const deployedOf = await withFlagPrefix("--deployed-xrs", () =>
-    readDeployedXrs(options.deployedXrs ?? [], all, wanted, search),
+  const { deployedOf, unexported } = await withFlagPrefix(
+    "--deployed-xrs",
+    () => readDeployedXrs(options.deployedXrs ?? [], all, wanted, search),
   );
   // Two XRs without a name would count as copies of one.
   for (const { xr } of all)
@@ -194,6 +195,13 @@ export async function compositionSamples(
       `--xrs: ${["expected composite resources to compare, got none", ...skipped].join("; ")}`,
     );
   exemptionNotes(stopped).forEach(note);
+  const absent = unexported.filter(({ object }) =>
+    types.some((type) => isSameKind({ ...type }, object)),
+  );
+  if (absent.length > 0)
+    note(
+      `the export lacks ${namesOf(absent)} of --deployed-xrs, so a loss of their resources is not planned: export them if they exist`,
+    );
   if (options.xrd && files.pool.diagnostics.codes.has("xr-invalid"))
     note(
       "some XRs are invalid under their XRD, so the API server may reject their creation or update: see the warnings xr-invalid on stderr",
@@ -223,6 +231,13 @@ async function resultsOf(
   const stored = replaced ?? xr;
   if (deployed.kind === "deleted" && storedUid(stored.object) !== "")
     return [deletionResult({ ...found, xr: stored }, shared)];
+  if (deployed.kind === "unbound")
+    return [
+      {
+        kind: "unusable",
+        reason: `applying its claim's file removes or changes spec.resourceRef, so Crossplane would leave this XR behind: keep the claim's spec, and any resourceRef to ${quoted(xr.name)}`,
+      },
+    ];
   const file = deployed.kind === "file" ? deployed.file : undefined;
   return await samplesOf(name, { ...found, replaced, deployed: file }, shared);
 }

@@ -2,6 +2,7 @@
 import { escaped } from "../../../../../common/errors.js";
 import { ConfigError } from "../../../../../config/config.js";
 import { identityOf, storedUid } from "../../../../crossplane/kinds.js";
+import { boundXrName } from "../../../../crossplane/xr/claim.js";
 import type { Search } from "../../../../files/directories/input-files.js";
 import type { Wanted } from "../../../../files/directories/wanted.js";
 import { FileError } from "../../../../files/error.js";
@@ -15,48 +16,75 @@ export type Deployed =
   | { readonly kind: "none" }
   | { readonly kind: "file"; readonly file: KubernetesObject }
   /** It has a file that `--xrs` lacks. */
-  | { readonly kind: "deleted" };
+  | { readonly kind: "deleted" }
+  /** Applying its claim's file removes or changes the claim's `resourceRef`. */
+  | { readonly kind: "unbound" };
 
-/**
- * Returns a function that finds the deployed file of an XR, or that of its claim.
- * @throws FileError
- */
+export interface DeployedXrs {
+  /** Finds the deployed file of an XR, or that of its claim. */
+  readonly deployedOf: (xr: NamedXr) => Deployed;
+  /** The files that have no export. */
+  readonly unexported: readonly KubernetesObject[];
+}
+
+/** @throws FileError */
 export async function readDeployedXrs(
   locations: readonly string[],
   xrs: readonly NamedXr[],
   wanted: Wanted,
   search: Search,
-): Promise<(xr: NamedXr) => Deployed> {
+): Promise<DeployedXrs> {
   const exports = xrs
     .map(({ replaced, xr }) => replaced ?? xr)
     .filter(({ object }) => storedUid(object) !== "");
-  // The pull request may move a file to the version of its export.
-  const asExported = createExportMatcher(exports, { anyVersion: true });
+  const asExported = createExportMatcher(exports, { isDeployed: true });
   const files = (await readXrFiles(locations, wanted, search)).map(({ xr }) => {
     refuseExport(xr);
-    return { kind: xr.kind, file: asExported(xr) };
+    return { written: xr, file: asExported(xr) };
   });
   const byXr = Map.groupBy(files, ({ file }) => identityOf(file.object));
-  return ({ fileKinds, xr }) => {
+  const exported = new Set(exports.map(({ object }) => identityOf(object)));
+
+  function deployedOf({ written, xr }: NamedXr): Deployed {
     const own = byXr.get(identityOf(xr.object)) ?? [];
     // Deleting a claim deletes its XR, even if that now has a file of its own.
-    if (own.some(({ kind }) => !fileKinds.includes(kind)))
+    const kinds = written.map(({ kind }) => kind);
+    if (own.some((one) => !kinds.includes(one.written.kind)))
       return { kind: "deleted" };
-    const { file } =
-      own.findLast(({ kind }) => kind === fileKinds.at(-1)) ?? {};
-    return file === undefined ? { kind: "none" } : { kind: "file", file };
-  };
+    const now = written.at(-1);
+    const earlier = own.findLast((one) => one.written.kind === now?.kind);
+    if (now === undefined || earlier === undefined) return { kind: "none" };
+    const isClaim = now.kind !== xr.kind;
+    return isClaim && unbinds(earlier.written, now, xr.name)
+      ? { kind: "unbound" }
+      : { kind: "file", file: earlier.file };
+  }
+
+  const unexported = files
+    .map(({ file }) => file)
+    .filter(({ object }) => !exported.has(identityOf(object)));
+  return { deployedOf, unexported };
+}
+
+function unbinds(
+  deployed: KubernetesObject,
+  claim: KubernetesObject,
+  xrName: string,
+): boolean {
+  if (boundXrName(claim) !== "") return boundXrName(claim) !== xrName;
+  const dropsSpec = "spec" in deployed.object && !claim.object["spec"];
+  return dropsSpec || boundXrName(deployed) !== "";
 }
 
 /** @throws ConfigError flag-invalid if a file replaces an export, because its removals would be unknown */
 export function refuseReplacingFiles(xrs: readonly NamedXr[]): void {
   const first = xrs.find(
-    ({ fileKinds, replaced }) => replaced !== undefined && fileKinds.length > 0,
+    ({ replaced, written }) => replaced !== undefined && written.length > 0,
   );
   if (first === undefined) return;
   throw new ConfigError(
     "flag-invalid",
-    `--xrs: ${fileLabel(first.file)} replaces the export of ${first.name}, so --deployed-xrs is required: pass the same files as they were before the pull request (see "In a pull request" in docs/rolling-out.md)`,
+    `--xrs: ${fileLabel(first.file)} replaces the export of ${first.name}, so --deployed-xrs is required: pass the same files as they were before the pull request (see "XRs in the repository" in docs/rolling-out.md)`,
   );
 }
 

@@ -26,19 +26,23 @@ interface Target {
 /**
  * Creates a function that returns a file's object with the kind, name and namespace of its export.
  * A new object is returned as it is.
+ * @param isDeployed accepts a file in another API version, or without the namespace of the only export
+ * with its name, because the pull request may correct those
  * @throws FileError file-invalid from that function, if a file may be that of an export, but differs in
- * its namespace or, without `anyVersion`, in its API version
+ * its namespace or API version
  */
 export function createExportMatcher(
   exports: readonly KubernetesObject[],
-  { anyVersion = false } = {},
+  { isDeployed = false } = {},
 ): (fromGit: KubernetesObject) => KubernetesObject {
   const targets = Map.groupBy(exports.flatMap(targetsOf), ({ key }) => key);
   return (fromGit) => {
     const named = targets.get(keyOf(fromGit.object, fromGit.name)) ?? [];
+    const [only, another] = new Set(named.map(({ namespace }) => namespace));
+    const implied = isDeployed && another === undefined ? only : "";
     // The API server ignores the namespace of a cluster-scoped object.
     const matching = named.filter(({ namespace }) =>
-      ["", fromGit.namespace].includes(namespace),
+      ["", fromGit.namespace || implied].includes(namespace),
     );
     const target = matching.find(({ isClaim }) => isClaim) ?? matching[0];
     if (target === undefined) {
@@ -52,7 +56,7 @@ export function createExportMatcher(
     const other = matching.find(
       ({ xr }) => xr.apiVersion !== fromGit.apiVersion,
     );
-    if (other !== undefined && !anyVersion)
+    if (other !== undefined && !isDeployed)
       throw mismatch(
         fromGit,
         `expected the apiVersion of its export, ${escaped(other.xr.apiVersion)}, got ${escaped(fromGit.apiVersion)}: export the XR only in the version of its Composition, and write the file in that version`,

@@ -5,6 +5,7 @@ import type { JsonObject } from "@bufbuild/protobuf";
 
 import { escaped, quoted } from "../../../../../common/errors.js";
 import { isDeleting } from "../../../../crossplane/xr/deletion.js";
+import { ownFieldsOf } from "../../../../crossplane/xr/own-fields.js";
 import { PAUSED_ANNOTATION } from "../../../../crossplane/xr/stored-xr.js";
 import { objectOrEmpty, without } from "../../../../files/objects/fields.js";
 import {
@@ -27,7 +28,7 @@ import {
   type Subject,
   unusable,
 } from "./selection.js";
-import { findHold, type Hold } from "./unaffected.js";
+import { findHold, type Hold, revisionOf } from "./unaffected.js";
 
 /** Returns the XR's samples, or why it has none. */
 export async function pipelineSamples(
@@ -41,10 +42,11 @@ export async function pipelineSamples(
   );
   const compared = await findComparedSteps(old, subject, shared);
   if (!Array.isArray(compared)) return [compared];
-  if (losesComposition(subject, shared))
+  const deleted = deletedComposition(subject, shared);
+  if (deleted !== undefined)
     return [
       unusable(
-        `--new-composition lacks its Composition ${quoted(composition.name)}, and deleting that deletes its revisions: keep it until its XRs have moved`,
+        `--new-composition lacks its Composition ${quoted(deleted.name)}, and deleting that deletes its revisions: keep it until its XRs have moved, for which a Manual XR needs another compositionRevisionRef`,
       ),
     ];
   const { hold, isPromoted, staysBehind } = holdOf(subject, compared, shared);
@@ -78,13 +80,21 @@ export async function pipelineSamples(
   return [...results, ...meanwhile.flatMap(asBeforePromotion)];
 }
 
-/** A Composition owns its revisions, so no hold protects an XR from its deletion. */
-function losesComposition(
+/** Finds a Composition that the XR needs, and that the pull request deletes. Its revisions are deleted with it. */
+export function deletedComposition(
   { composition, found }: Subject,
-  { newCompositions }: Shared,
-): boolean {
-  if (newCompositions === null || isDeleting(found.xr.object)) return false;
-  return editedCopies(composition, newCompositions).length === 0;
+  { compositions, newCompositions }: Shared,
+): KubernetesObject | undefined {
+  const { object } = found.xr;
+  if (newCompositions === null || isDeleting(object)) return undefined;
+  // A Manual XR keeps its revision when its compositionRef changes. A revision's name ends in a hash.
+  const isManual =
+    ownFieldsOf(object, found)["compositionUpdatePolicy"] === "Manual";
+  const owner = isManual ? revisionOf(object, found).replace(/-\w+$/u, "") : "";
+  return [
+    composition,
+    ...compositions.filter(({ name }) => name === owner),
+  ].find((one) => editedCopies(one, newCompositions).length === 0);
 }
 
 /** An edit of the XR or its XRD reaches an XR that a release does not, so both sides run the deployed pipeline. */

@@ -102,7 +102,8 @@ function currentRevisions(
   return revisions;
 }
 
-function revisionOf(xr: JsonObject, style?: XrStyle): string {
+/** The name of the XR's CompositionRevision, or "". */
+export function revisionOf(xr: JsonObject, style?: XrStyle): string {
   const reference = ownFieldsOf(xr, style)["compositionRevisionRef"];
   return textOrEmpty(objectOrEmpty(reference)["name"]);
 }

@@ -10,7 +10,7 @@ import { isSelected, type Shared } from "./selection.js";
 
 /**
  * @param xrs all objects in `--xrs`
- * @param compared the deployed Compositions for which an XR is compared
+ * @param compared the deployed or added Compositions for which an XR is compared
  */
 export function untestedEdits(
   xrs: readonly KubernetesObject[],
@@ -24,8 +24,8 @@ export function untestedEdits(
     return { notes, unusable };
   for (const edited of newCompositions ?? []) {
     const deployed = compositions.find(({ name }) => name === edited.name);
-    if (deployed !== undefined && compared.has(deployed)) {
-      notes.push(...newFunctionNotes(deployed, edited));
+    if (compared.has(deployed ?? edited)) {
+      if (deployed) notes.push(...newFunctionNotes(deployed, edited));
       continue;
     }
     if (

@@ -38,8 +38,8 @@ export interface NamedXr {
   readonly file: string;
   /** The XR as the cluster stores it, if `xr` is another copy that replaces that export. */
   readonly replaced?: KubernetesObject | undefined;
-  /** The kinds of its files from Git, in their order: the XR's own, or its claim's. */
-  readonly fileKinds: readonly string[];
+  /** Its files from Git as they are written, in their order: the XR's own, or its claim's. */
+  readonly written: readonly KubernetesObject[];
 }
 
 /** Crossplane's own kinds are never XRs. An XR's group may also end in crossplane.io. */
@@ -62,17 +62,15 @@ export async function readXrs(
   );
   const asExported = createExportMatcher(exported.map(({ xr }) => xr));
   const found = new Map<string, NamedXr>();
-  for (const { file, xr: written } of [...exported, ...fromGit]) {
-    const isFromGit = storedUid(written.object) === "";
-    const xr = isFromGit ? asExported(written) : written;
+  for (const { file, xr: given } of [...exported, ...fromGit]) {
+    const isFromGit = storedUid(given.object) === "";
+    const xr = isFromGit ? asExported(given) : given;
     const name = logXrOf(xr.kind, xr.namespace, xr.name) ?? "";
     const key = `${xr.apiVersion} ${name}`;
     const earlier = found.get(key);
     const replaced = replacedExport(earlier, xr);
-    const fileKinds = isFromGit
-      ? [...(earlier?.fileKinds ?? []), written.kind]
-      : [];
-    found.set(key, { file, fileKinds, name, replaced, xr });
+    const written = isFromGit ? [...(earlier?.written ?? []), given] : [];
+    found.set(key, { file, name, replaced, written, xr });
   }
   return [...found.values()].sort((a, b) => compare(a.name, b.name));
 }

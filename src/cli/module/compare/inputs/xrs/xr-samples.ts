@@ -22,7 +22,11 @@ import {
   isChanged,
 } from "./changed-xr.js";
 import { fileProblem } from "./file-problems.js";
-import { hasGivenRevision, pipelineSamples } from "./pipeline-samples.js";
+import {
+  deletedComposition,
+  hasGivenRevision,
+  pipelineSamples,
+} from "./pipeline-samples.js";
 import { requireSafeReason } from "./safe-reasons.js";
 import {
   isSelected,
@@ -35,6 +39,8 @@ import { untouchedSamples } from "./untouched-samples.js";
 
 const OTHER_COMPOSITION: SampleResult = { kind: "other-composition" };
 const MOVED_TO_UNKNOWN_REVISION = `${MOVE_TEXT} a revision that is not among the inputs: check it with render and that revision's Composition, and omit the file from --xrs and --deployed-xrs`;
+const NEW_IN_UNKNOWN_COMPOSITION =
+  "it is new, and its Composition is not among the inputs: check the name, and pass that Composition too";
 
 /** Returns one result for each compared step of the XR, or for its whole pipeline. */
 export async function samplesOf(
@@ -113,13 +119,17 @@ async function compositionResults(
   shared: Shared,
 ): Promise<SampleResult[]> {
   const { newCompositions, options } = shared;
-  const { found, move } = changed;
-  // The pull request may also add the Composition that it moves the XR to.
+  const { found, isNew, move } = changed;
+  // The pull request may also add the Composition that a moved or new XR selects.
   const compositions = [
     shared.compositions,
-    move === "composition" ? (newCompositions ?? []) : [],
+    move === "composition" || isNew ? (newCompositions ?? []) : [],
   ].find((candidates) => candidates.some((one) => serves(one, found)));
-  if (compositions === undefined) return [OTHER_COMPOSITION];
+  if (compositions === undefined) {
+    const isGated =
+      isNew && newCompositions && shared.compareContext.allowsChanges;
+    return [isGated ? unusable(NEW_IN_UNKNOWN_COMPOSITION) : OTHER_COMPOSITION];
+  }
   const composition = chooseComposition(
     compositions,
     options.composition,
@@ -139,7 +149,11 @@ async function compositionResults(
     name,
     composition,
   };
-  const isReached = isChanged(subject) || subject.isNew || isSelected(options);
+  const isReached =
+    isChanged(subject) ||
+    subject.isNew ||
+    isSelected(options) ||
+    deletedComposition(subject, shared) !== undefined;
   return shared.untouched.has(composition) && !isReached
     ? await untouchedSamples(shared, (own) => pipelineSamples(subject, own))
     : await pipelineSamples(subject, shared);
