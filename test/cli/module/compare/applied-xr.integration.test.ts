@@ -1,8 +1,6 @@
 /** The gate passes no deletion that it cannot see, or that the export would hide. */
-import { beforeEach, describe, expect, it } from "vitest";
+import { beforeEach, describe, it } from "vitest";
 
-import { appliedTo } from "../../../../src/cli/module/compare/inputs/xrs/applied-xr.js";
-import { parseManifest } from "../../../../src/cli/files/objects/kubernetes-object.js";
 import { xr } from "../../../support/buckets.js";
 import { missingTool } from "../../../support/tools.js";
 import {
@@ -18,8 +16,7 @@ import {
 const GATE =
   "--composition base.yaml --new-composition base.yaml --allow-changes";
 const PULL_REQUEST =
-  "--composition old.yaml --new-composition new.yaml --allow-changes -o observed.yaml --xrs xrs.yaml git.yaml";
-const LAST_APPLIED = "kubectl.kubernetes.io/last-applied-configuration";
+  "--composition old.yaml --new-composition new.yaml --allow-changes -o observed.yaml --xrs xrs.yaml git.yaml --deployed-xrs deployed.yaml";
 const REVISION = { compositionRevisionRef: { name: "one" } };
 
 describe.skipIf(missingTool("go"))("the gate", () => {
@@ -89,9 +86,14 @@ describe.skipIf(missingTool("go"))("the gate", () => {
         "kept.yaml",
         xr("a/shop", { crossplane: own }, { ...metadata, uid: undefined }),
       );
-      write("removed.yaml", xr("a/shop", {}, { uid: undefined }));
+      write(
+        "removed.yaml",
+        xr("a/shop", { crossplane: {} }, { uid: undefined }),
+      );
       const gate = (file) =>
-        compare(`${GATE} -o observed.yaml --xrs xrs.yaml ${file}`);
+        compare(
+          `${GATE} -o observed.yaml --xrs xrs.yaml ${file} --deployed-xrs kept.yaml`,
+        );
 
       expectReport(await gate("kept.yaml"), 0, "the same");
       expectReport(await gate("removed.yaml"), 2, "backup");
@@ -119,7 +121,7 @@ describe.skipIf(missingTool("go"))("the gate", () => {
       held: { compositionRevisionSelector: { matchLabels: { a: "stable" } } },
     },
   ])(
-    "passes another Composition's edit if kubectl or the XRD gave an XR $name, unless Git may have removed that",
+    "passes another Composition's edit if kubectl or the XRD gave an XR $name, unless its file removes that",
     async ({ held }) => {
       const files = (...resources) =>
         listOf([
@@ -132,19 +134,20 @@ describe.skipIf(missingTool("go"))("the gate", () => {
         ]);
       write("old.yaml", files("db"));
       write("new.yaml", files("db", "cache"));
-      const fromGit = xr("a/shop", {}, { uid: undefined });
-      write("git.yaml", fromGit);
+      const fromGit = (crossplane) =>
+        xr("a/shop", { crossplane }, { uid: undefined });
+      write("git.yaml", fromGit({}));
 
-      for (const [annotations, code, text] of [
-        [{}, 2, "backup"],
-        [{ [LAST_APPLIED]: JSON.stringify(fromGit) }, 0, "cache"],
+      for (const [deployed, code, text] of [
+        [held, 2, "backup"],
+        [{}, 0, "cache"],
       ]) {
+        write("deployed.yaml", fromGit(deployed));
         const own = (name) => ({ ...REVISION, compositionRef: { name } });
         writeExport(
           {
             resources: ["db", "backup"],
             own: { ...own("shop"), ...held },
-            metadata: { annotations },
           },
           { name: "other", resources: ["db"], own: own("other") },
         );
@@ -194,13 +197,11 @@ describe.skipIf(missingTool("go"))("the gate", () => {
       write("old.yaml", listOf(given));
       write("new.yaml", listOf([...given, ...added]));
       const own = { ...to("shop"), compositionRevisionRef: { name: "now" } };
-      const annotations = {
-        [LAST_APPLIED]: JSON.stringify(fromGit(before)),
-      };
       writeExport(
-        { resources: FULL, own: { ...own, ...(before.compositionRevisionRef && manual()), ...before }, metadata: { annotations } },
+        { resources: FULL, own: { ...own, ...(before.compositionRevisionRef && manual()), ...before } },
         { name: "other", resources, own },
       );
+      write("deployed.yaml", fromGit(before));
       write("git.yaml", fromGit(after));
 
       expectReport(
@@ -212,28 +213,4 @@ describe.skipIf(missingTool("go"))("the gate", () => {
       );
     });
   });
-});
-
-it("an XR from Git keeps only the labels and annotations that Crossplane writes", () => {
-  const parsed = (metadata) =>
-    parseManifest({ where: "xr.yaml", value: xr("a/shop", {}, metadata) });
-  const stored = parsed({
-    labels: { "crossplane.io/composite": "shop", backup: "yes", team: "a" },
-    annotations: { "crossplane.io/external-name": "old", note: "old" },
-  });
-
-  const applied = appliedTo(
-    stored,
-    {
-      xr: parsed({ labels: { team: "b" } }),
-    },
-    null,
-    null,
-  ).xr;
-
-  expect(Object.fromEntries(applied.labels)).toEqual({
-    "crossplane.io/composite": "shop",
-    team: "b",
-  });
-  expect(applied.annotations.size).toBe(0);
 });

@@ -121,9 +121,13 @@ describe.skipIf(missingTool("go"))("module compare against the export", () => {
         const rule = { when: "spec.large", compose: "db", fields: OTHER_KIND };
         keepPipeline(moduleStep("db", [{ compose: "db" }, rule]));
         writeExport({ resources: ["db"] });
+        write("deployed.yaml", xr("a/shop", {}, { uid: undefined }));
         const gateWithXr = (spec) => {
           write("git.yaml", xr("a/shop", spec, { uid: undefined }));
-          return gateWith(xrdOf({ large: TEXT }), "--xrs git.yaml");
+          return gateWith(
+            xrdOf({ large: TEXT }),
+            "--xrs git.yaml --deployed-xrs deployed.yaml",
+          );
         };
 
         expectReport(
@@ -143,7 +147,7 @@ describe.skipIf(missingTool("go"))("module compare against the export", () => {
         write("git.yaml", xr("a/shop", {}, { uid: undefined }));
 
         expectReport(
-          await gateWith(xrdOf({}), "--xrs git.yaml"),
+          await gateWith(xrdOf({}), "--xrs git.yaml --deployed-xrs git.yaml"),
           0,
           /1 of 1 the same/u,
         );

@@ -16,7 +16,6 @@ import {
   definitionOf,
   FIELDS,
   fileOf,
-  LAST_APPLIED,
   MANUAL,
   MODULES,
   onRevision,
@@ -52,13 +51,11 @@ describe.skipIf(missingTool("go"))("the gate", () => {
     before = {},
     after = {},
     stored = {},
-    isServerSide = false,
     resources = ["db", "backup"],
     ...job
   }) {
     const deployed = { shop: { steps: shop, labels }, other: { steps: other } };
     const annotations = {
-      ...(!isServerSide && { [LAST_APPLIED]: JSON.stringify(fileOf(before)) }),
       ...before.metadata?.annotations,
       ...stored.annotations,
     };
@@ -84,6 +81,7 @@ describe.skipIf(missingTool("go"))("the gate", () => {
         },
       ],
       file: fileOf({ ...before, ...after }),
+      deployedFile: fileOf(before),
       ...job,
     });
   }
@@ -100,7 +98,6 @@ describe.skipIf(missingTool("go"))("the gate", () => {
 
   describe.each([
     { name: "that follows its Composition" },
-    { name: "after a server-side apply", isServerSide: true },
     { name: "without --xrd", xrd: null },
     { name: "that is Manual", before: { own: MANUAL } },
     {
@@ -180,17 +177,22 @@ describe.skipIf(missingTool("go"))("the gate", () => {
       },
     );
 
-    it("does not trust the record of the last apply that the XR keeps it", async () => {
-      expectReport(await pullRequest(replicated), 2, "replica");
+    it("keeps it if nothing changes", async () => {
+      expectReport(await pullRequest(replicated), 0, "2 of 2 the same");
     });
+  });
 
-    it("advises --xrd if it may be a default", async () => {
-      expectReport(
-        await pullRequest({ ...replicated, xrd: null, isServerSide: true }),
-        1,
-        "if it only omits a default, pass --xrd",
-      );
-    });
+  it("advises --xrd if a removed field may have a default", async () => {
+    expectReport(
+      await pullRequest({
+        before: { spec: { replica: true } },
+        after: { spec: {} },
+        resources: ["db", "backup", "replica"],
+        xrd: null,
+      }),
+      1,
+      "if it only omits a default, pass --xrd",
+    );
   });
 
   it("is inconclusive for a removed field if nothing shows that a stable XR has the given revision", async () => {
@@ -206,6 +208,7 @@ describe.skipIf(missingTool("go"))("the gate", () => {
             own,
           },
         ],
+        deployedFile: fileOf({ own: selects("stable"), spec: { size: "s" } }),
         file: fileOf({ own: selects("stable") }),
       }),
       2,
@@ -224,6 +227,7 @@ describe.skipIf(missingTool("go"))("the gate", () => {
       await pullRequest({
         before: { own: MANUAL },
         file: { ...copy, status: synced() },
+        deployedFile: undefined,
       }),
       1,
       /backup.*removed/u,
@@ -325,16 +329,7 @@ describe.skipIf(missingTool("go"))("the gate", () => {
         stored: { labels: { team: "a" } },
       },
       {
-        name: "lacks what Flux and Argo CD write, after a server-side apply",
-        isServerSide: true,
-        stored: {
-          labels: { "kustomize.toolkit.fluxcd.io/name": "apps" },
-          annotations: { "argocd.argoproj.io/tracking-id": "apps" },
-        },
-      },
-      {
-        name: "omits the XRD's revision selector, after a server-side apply",
-        isServerSide: true,
+        name: "omits the XRD's revision selector",
         labels: { channel: "stable" },
         stored: { own: selects("stable") },
         xrd: definitionOf(FIELDS, {
@@ -349,19 +344,21 @@ describe.skipIf(missingTool("go"))("the gate", () => {
         after: { spec: { size: null } },
         xrd: null,
       },
-      {
-        name: "lacks Argo CD's tracking label",
-        before: { labels: { "app.kubernetes.io/instance": "apps" } },
-        after: { labels: {} },
-      },
-      {
-        name: "selects the label that the release adds to its current Composition",
-        after: { own: selects("stable") },
-        edits: { shop: { steps: shop, labels: { channel: "stable" } } },
-      },
       { name: "only pauses the XR", after: PAUSED },
     ])("passes a file that $name", async (situation) => {
       expectReport(await pullRequest({ ...situation, shop }), 0, "the same");
+    });
+
+    it("counts a selector for the label that the release adds as a promotion", async () => {
+      const selecting = (steps) =>
+        pullRequest({
+          shop: steps,
+          after: { own: selects("stable") },
+          edits: { shop: { steps, labels: { channel: "stable" } } },
+        });
+
+      expectReport(await selecting(shop), 2, "the new labels move it");
+      expectReport(await selecting([full, ready]), 0, "the same");
     });
   });
 
@@ -391,9 +388,8 @@ describe.skipIf(missingTool("go"))("the gate", () => {
         after: { own: { ...MANUAL, ...onRevision("shop-2") } },
       },
       {
-        name: "a later template, once a server-side apply removes the hold",
+        name: "a later template, once its file removes the hold",
         shop: [lean, template],
-        isServerSide: true,
         before: { own: MANUAL },
         stored: { own: OLDER },
         after: { own: {} },
@@ -424,7 +420,7 @@ describe.skipIf(missingTool("go"))("the gate", () => {
       );
     });
 
-    it("follows a selector that takes the place of a reference, after a server-side apply", async () => {
+    it("follows a selector that takes the place of a reference", async () => {
       const own = { compositionSelector: { matchLabels: { tier: "lean" } } };
       const edits = { added: { steps: [lean], labels: { tier: "lean" } } };
 
@@ -433,7 +429,6 @@ describe.skipIf(missingTool("go"))("the gate", () => {
           ...move,
           after: { own },
           edits,
-          isServerSide: true,
         }),
         2,
         "backup",
@@ -448,7 +443,7 @@ describe.skipIf(missingTool("go"))("the gate", () => {
 
     describe.each([
       { name: "with its file" },
-      { name: "alone", file: undefined },
+      { name: "alone", file: undefined, deployedFile: undefined },
     ])("and an XR $name", (job) => {
       // prettier-ignore
       it.each([
@@ -481,12 +476,7 @@ describe.skipIf(missingTool("go"))("the gate", () => {
     });
     const edits = { shop: { steps: [lean, ready] } };
 
-    for (const isServerSide of [false, true])
-      expectReport(
-        await pullRequest({ xrd, edits, isServerSide }),
-        1,
-        /2 changed/u,
-      );
+    expectReport(await pullRequest({ xrd, edits }), 1, /2 changed/u);
   });
 
   it.each([
@@ -533,7 +523,7 @@ describe.skipIf(missingTool("go"))("the gate", () => {
 
     it("passes a new XR of the same name in another namespace", async () => {
       expectReport(
-        await pullRequest({ file: inNamespace("b") }),
+        await pullRequest({ file: listOf([fileOf(), inNamespace("b")]) }),
         0,
         "3 of 3 the same",
       );
@@ -557,7 +547,16 @@ describe.skipIf(missingTool("go"))("the gate", () => {
       },
     });
 
-    async function listing(file, shop = [full, template], more = []) {
+    async function listing(
+      file,
+      {
+        shop = [full, template],
+        more = [],
+        deployed = claim(),
+        storedSpec = {},
+        flags = "",
+      } = {},
+    ) {
       await gate({
         deployed: { shop: { steps: shop } },
         exported: [{ resources: names }],
@@ -578,6 +577,7 @@ describe.skipIf(missingTool("go"))("the gate", () => {
         },
         spec: {
           region: "eu",
+          ...storedSpec,
           claimRef: { ...CLAIM, name: "shop", namespace: "a" },
           writeConnectionSecretToRef: undefined,
           ...CURRENT,
@@ -587,14 +587,19 @@ describe.skipIf(missingTool("go"))("the gate", () => {
       };
       write("xrs.yaml", listOf([stored, ...more]));
       write("git.yaml", file);
+      write("deployed-git.yaml", deployed);
       return await compare(
-        "--xrs xrs.yaml git.yaml --composition deployed.yaml --new-composition edited.yaml -o observed.yaml --allow-changes",
+        `--xrs xrs.yaml git.yaml --deployed-xrs deployed-git.yaml --composition deployed.yaml --new-composition edited.yaml -o observed.yaml --allow-changes ${flags}`,
       );
     }
 
     it("passes an unchanged claim, and a new one", async () => {
       expectReport(await listing(claim()), 0, "1 of 1 the same");
-      expectReport(await listing(claim(OFF.spec, "b")), 0, "1 of 1 the same");
+      expectReport(
+        await listing(listOf([claim(), claim(OFF.spec, "b")])),
+        0,
+        "1 of 1 the same",
+      );
     });
 
     it("compares an edited claim, also if the export has the claim too", async () => {
@@ -604,17 +609,17 @@ describe.skipIf(missingTool("go"))("the gate", () => {
       const exported = { ...rest, metadata: { ...metadata, uid: "u-2" } };
 
       expectReport(
-        await listing(claim(OFF.spec), [full]),
+        await listing(claim(OFF.spec), { shop: [full] }),
         1,
         /backup.*removed/u,
       );
       expectReport(
-        await listing(claim(OFF.spec), [full], [exported]),
+        await listing(claim(OFF.spec), { shop: [full], more: [exported] }),
         1,
         /backup.*removed/u,
       );
       expectReport(
-        await listing(claim(LARGE.spec), [full]),
+        await listing(claim(LARGE.spec), { shop: [full] }),
         0,
         "its file sets spec.size",
       );
@@ -629,15 +634,95 @@ describe.skipIf(missingTool("go"))("the gate", () => {
       );
     });
 
+    const xrFile = (spec = {}, metadata = {}) => ({
+      apiVersion: "example.org/v1",
+      kind: "XBucket",
+      metadata: { name: "shop-x7k2p", ...metadata },
+      spec: { region: "eu", ...spec },
+    });
+
     it("ignores the namespace in the file of a cluster-scoped XR", async () => {
-      const file = {
-        apiVersion: "example.org/v1",
-        kind: "XBucket",
-        metadata: { name: "shop-x7k2p", namespace: "apps" },
-        spec: { region: "eu", ...OFF.spec },
+      const file = xrFile(OFF.spec, { namespace: "apps" });
+
+      expectReport(
+        await listing(file, { shop: [full], deployed: xrFile() }),
+        1,
+        /backup.*removed/u,
+      );
+    });
+
+    it("removes a field that only the deployed claim has", async () => {
+      const job = { shop: [full], storedSpec: LARGE.spec };
+
+      expectReport(
+        await listing(claim(), { ...job, deployed: claim(LARGE.spec) }),
+        0,
+        "its file removes spec.size",
+      );
+      expect((await listing(claim(), job)).stdout).not.toContain("spec.size");
+    });
+
+    it.each([
+      { name: "deleted", file: listOf([]) },
+      {
+        name: "renamed",
+        file: { ...claim(), metadata: { name: "store", namespace: "a" } },
+      },
+      { name: "moved", file: claim({}, "b") },
+      { name: "replaced by a file of its XR", file: xrFile() },
+    ])(
+      "counts each resource as a loss if the claim is $name",
+      async ({ file }) => {
+        expectReport(await listing(file), 1, /backup.*removed[^]*delete 2/u);
+        expectReport(
+          await listing(file, { flags: "--allow-delete *" }),
+          0,
+          "removed, accepted",
+        );
+      },
+    );
+
+    it("passes a file of its XR beside the claim, if both lists have it", async () => {
+      const both = listOf([claim(), xrFile()]);
+
+      expectReport(
+        await listing(both, { deployed: both }),
+        0,
+        "1 of 1 the same",
+      );
+      expectReport(await listing(both), 2, "--deployed-xrs lacks its file");
+    });
+
+    it("is inconclusive if the claim's file drops or changes its resourceRef", async () => {
+      const boundTo = (name) =>
+        claim({ resourceRef: { kind: "XBucket", name } });
+      const deployed = boundTo("shop-x7k2p");
+
+      for (const file of [claim(), boundTo("another")])
+        expectReport(
+          await listing(file, { deployed }),
+          2,
+          "removes or changes spec.resourceRef",
+        );
+      expectReport(await listing(deployed, { deployed }), 0, "1 of 1 the same");
+    });
+
+    it("is inconclusive for a deleted claim whose XR is not exported, and has no Composition", async () => {
+      const other = { ...claim({}, "b"), kind: "Queue" };
+      const exported = {
+        ...other,
+        spec: { resourceRef: { kind: "XQueue", name: "shop-q4m9z" } },
+        metadata: { ...other.metadata, uid: "u-3" },
       };
 
-      expectReport(await listing(file, [full]), 1, /backup.*removed/u);
+      expectReport(
+        await listing(claim(), {
+          more: [exported],
+          deployed: listOf([claim(), other]),
+        }),
+        2,
+        "--xrs lacks the claim's XR",
+      );
     });
   });
 });

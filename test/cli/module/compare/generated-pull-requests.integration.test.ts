@@ -1,16 +1,15 @@
-/** The gate passes no generated pull request that loses a resource, apart from the manual's assumptions. */
-import { isDeepStrictEqual } from "node:util";
-
+/** The gate passes no generated pull request that loses a resource or stops an XR, apart from the manual's assumption. */
 import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 
 import { missingTool } from "../../../support/tools.js";
+import { serve } from "./compared-server.js";
+import { containerStep, listOf } from "./pipelines.js";
 import {
   CONTAINERS,
   definitionOf,
   FIELDS,
   fileOf,
-  LAST_APPLIED,
   MANUAL,
   MODULES,
   onRevision,
@@ -32,6 +31,10 @@ const COMPOSED = {
   ],
   always: ({ labels }) => ["db", "backup", "replica", labels.cached && "cache"],
   lean: () => ["db"],
+  zones: ({ spec }) => [
+    ...(spec.zones ?? []).map((zone) => `zone-${zone}`),
+    spec.size === "l" && "standby",
+  ],
   ready: () => [],
   template: ({ spec }) => [!spec.noExtra && "extra"],
   patches: () => ["queue"],
@@ -39,7 +42,18 @@ const COMPOSED = {
 const resourcesOf = (steps, xr) =>
   steps.flatMap((step) => COMPOSED[step](xr)).filter(Boolean);
 
-/** Crossplane's choice among revisions, the newest first. Without one, the XR fails and loses nothing. */
+/** The modules see only whether a field is set, so this server is the step that reads values and lists. */
+function composeZones({ context, desired, observed }) {
+  const added = resourcesOf(["zones"], observed.composite.resource).map(
+    (name) => [name, { resource: { apiVersion: "v1", kind: "ConfigMap" } }],
+  );
+  const resources = { ...desired?.resources, ...Object.fromEntries(added) };
+  return { context, desired: { composite: desired?.composite, resources } };
+}
+
+const STEPS = { ...MODULES, ...CONTAINERS, zones: containerStep("zones") };
+
+/** Crossplane's choice among revisions, the newest first. Without one, the XR stops. */
 function revisionFor({ own }, revisions) {
   if (own.compositionUpdatePolicy === "Manual" && own.compositionRevisionRef)
     return revisions.find(
@@ -60,6 +74,11 @@ const applied = (stored, before, after) => ({
   ),
   ...after,
 });
+
+const byPart = (valueOf) =>
+  Object.fromEntries(
+    ["labels", "own", "spec"].map((part) => [part, valueOf(part)]),
+  );
 
 /** The XR once the API server and Crossplane have processed it, with its resources. */
 function reconciled({ labels, own, spec }, xrd, revisions) {
@@ -109,7 +128,7 @@ const anySteps = fc.oneof(
           ["patches"],
         ),
       )
-      .map(([module, later]) => [module, ...later]),
+      .map(([module, later]) => [module, "zones", ...later]),
   },
   fc.constantFrom(["patches"], ["template"]),
 );
@@ -120,8 +139,11 @@ const anySpec = fc.constantFrom(
   { noBackup: true },
   { noExtra: true },
   { replica: true },
+  { zones: ["a"] },
+  { zones: ["a", "b"] },
 );
 const anyLabels = fc.constantFrom({}, { team: "a" }, { cached: "yes" });
+/** Null is a file without `spec.crossplane`. */
 const anyOwn = fc.constantFrom(
   {},
   {},
@@ -132,6 +154,7 @@ const anyOwn = fc.constantFrom(
   selects("canary"),
   uses("shop"),
   uses("other"),
+  null,
 );
 const anyChannel = fc.constantFrom("stable", "canary");
 const without = (name: string) =>
@@ -147,7 +170,16 @@ const anyCluster = fc.record({
   other: anySteps,
   channel: anyChannel,
   file: fc.record({ spec: anySpec, labels: anyLabels, own: anyOwn }),
-  isServerSide: fc.boolean(),
+  byHand: seldom(
+    fc.constantFrom(
+      { spec: { zones: ["a", "c"], size: "l" } },
+      { spec: { zones: ["a", "c"], size: "l" } },
+      { spec: { replica: true } },
+      { labels: { cached: "yes" } },
+      { own: { ...MANUAL, ...onRevision("shop-1") } },
+    ),
+  ),
+  followers: fc.constantFrom({}, {}, MANUAL),
 });
 const anyPullRequest = fc.record({
   spec: seldom(anySpec, 1),
@@ -169,12 +201,14 @@ const anyPullRequest = fc.record({
   other: seldom(fc.constantFrom("full", "always", "lean"), 4),
   channel: seldom(anyChannel, 4),
   added: anySteps,
+  deletes: seldom(fc.constantFrom("file", "shop", "other"), 9),
   listing: fc.constantFrom(
     ...Array(12).fill("after"),
     "first",
     "first",
     "without a namespace",
     "in another version",
+    "without its deployed file",
   ),
   omitsXrd: fc.constantFrom(false, false, false, true),
 });
@@ -182,7 +216,7 @@ const anyPullRequest = fc.record({
 /** Applies a pull request to a cluster. Two more XRs follow the Compositions. */
 function simulate(cluster, pr) {
   const withModule = (steps, module) =>
-    module ? [module, ...steps.filter((one) => one in CONTAINERS)] : steps;
+    module ? [module, ...steps.filter((one) => !(one in MODULES))] : steps;
   const revisionOf = (name, composition, steps, channel = "stable") => ({
     name,
     composition,
@@ -203,6 +237,7 @@ function simulate(cluster, pr) {
     revisionOf("other-2", "other", withModule(cluster.other, pr.other)),
     revisionOf("added-1", "added", pr.added),
   ];
+  const remains = ({ composition }) => composition !== pr.deletes;
   const history = [...deployed, revisionOf("shop-1", "shop", cluster.older)];
   const xrd = { fields: FIELDS, ...pr.xrd };
   const {
@@ -210,59 +245,59 @@ function simulate(cluster, pr) {
     own = cluster.file.own,
     spec = cluster.file.spec,
   } = pr;
-  const follower = (name) => ({ spec: {}, labels: {}, own: uses(name) });
+  const follower = (name) => ({
+    spec: {},
+    labels: {},
+    own: { ...uses(name), ...cluster.followers },
+  });
+  // Kubernetes deletes a Composition's revisions with it.
+  const revisions = [...edited, ...history].filter(remains);
+  const file = pr.deletes === "file" ? null : { labels, own, spec };
   const xrs = [
-    ["shop", cluster.file, { labels, own, spec }],
+    ["shop", cluster.file, file, cluster.byHand],
     ["follows-shop", follower("shop"), follower("shop")],
     ["follows-other", follower("other"), follower("other")],
-  ].map(([name, fileBefore, fileAfter]) => {
-    const before = reconciled(fileBefore, { fields: FIELDS }, history);
-    const parts = ["labels", "own", "spec"].map((part) => [
-      part,
-      applied(before[part], fileBefore[part], fileAfter[part]),
-    ]);
-    const after = reconciled(Object.fromEntries(parts), xrd, [
-      ...edited,
-      ...history,
-    ]);
+  ].map(([name, fileBefore, fileAfter, byHand]) => {
+    const stored = byPart((part) => ({
+      ...fileBefore[part],
+      ...byHand?.[part],
+    }));
+    const before = reconciled(stored, { fields: FIELDS }, history);
+    if (fileAfter === null)
+      return {
+        name,
+        fileBefore,
+        fileAfter,
+        before,
+        isLoss: before.resources?.length > 0,
+      };
+
+    // An apply removes all of `spec.crossplane` if only the former file has it, including `resourceRefs`.
+    const dropsOwn = fileBefore.own !== null && fileAfter.own === null;
+    const merged = byPart((part) =>
+      part === "own" && dropsOwn
+        ? {}
+        : applied(before[part], fileBefore[part] ?? {}, fileAfter[part]),
+    );
+    const after = reconciled(merged, xrd, revisions);
     const isLoss = before.resources?.some(
       (one) => after.resources?.includes(one) === false,
     );
-    return { name, fileBefore, fileAfter, before, after, isLoss };
+    const isStopped =
+      after.revision === undefined ||
+      (dropsOwn && before.resources?.length > 0);
+    return { name, fileBefore, fileAfter, before, after, isLoss, isStopped };
   });
-  return { deployed, edited, xrd, xrs };
+  return { deployed, edited: edited.filter(remains), xrd, xrs };
 }
 
-/** "What the gate assumes" in docs/module-compare.md. */
-function isAssumedAway(
-  { after, before, fileAfter, fileBefore },
-  cluster,
-  deployed,
-): boolean {
+/** "What the gate assumes": an older revision treats a set or changed field as the given Composition does. */
+function isAssumedAway({ after, before, isStopped }, [given]): boolean {
+  if (isStopped || after === undefined) return false;
   const staysOnOlder =
     before.revision.name === "shop-1" && after.revision === before.revision;
-  const onGiven = (xr) => resourcesOf(deployed[0].steps, xr);
-  // An older revision treats a set or changed field as the given Composition does.
-  if (
-    staysOnOlder &&
-    before.resources.every((one) => onGiven(after).includes(one))
-  )
-    return true;
-  // After a server-side apply, a reference that the file omits is Crossplane's.
-  const dropsReference = ["compositionRef", "compositionRevisionRef"].some(
-    (name) => name in fileBefore.own && !(name in fileAfter.own),
-  );
-  if (cluster.isServerSide && dropsReference) return true;
-  // A template composes the remaining resources of an unchanged XR, also after its promotion.
-  const isUnchanged = isDeepStrictEqual(
-    [fileBefore, before.spec, before.own.compositionRef],
-    [fileAfter, after.spec, after.own.compositionRef],
-  );
-  return (
-    isUnchanged &&
-    before.revision.name === "shop-1" &&
-    after.revision.steps.includes("template")
-  );
+  const onGiven = resourcesOf(given.steps, after);
+  return staysOnOlder && before.resources.every((one) => onGiven.includes(one));
 }
 
 const compositionsOf = (revisions) =>
@@ -271,16 +306,23 @@ const compositionsOf = (revisions) =>
       composition,
       {
         labels: { channel },
-        steps: steps.map((name) => MODULES[name] ?? CONTAINERS[name]),
+        steps: steps.map((name) => STEPS[name]),
       },
     ]),
   );
 
-function jobFor({ deployed, edited, xrd, xrs }, cluster, pr) {
-  const file = fileOf(xrs[0].fileAfter);
+function jobFor({ deployed, edited, xrd, xrs }, pr, port) {
+  const [{ fileAfter, fileBefore }] = xrs;
+  const file = fileOf(fileAfter ?? {});
   if (pr.listing === "without a namespace") delete file.metadata.namespace;
   if (pr.listing === "in another version")
     file.apiVersion = "example.org/v1alpha1";
+  // Without either file, the job does not cover the XR.
+  const lacksDeployedFile =
+    pr.listing === "without its deployed file" && fileAfter !== null;
+  const hasZones = [...deployed, ...edited].some(({ steps }) =>
+    steps.includes("zones"),
+  );
   const choices = {
     enforcedCompositionRef: xrd.enforced && { name: xrd.enforced },
     defaultCompositionUpdatePolicy: xrd.policy,
@@ -288,21 +330,16 @@ function jobFor({ deployed, edited, xrd, xrs }, cluster, pr) {
   return {
     deployed: compositionsOf(deployed),
     edited: compositionsOf(edited),
-    exported: xrs.map(
-      ({ before: { labels, own, resources, spec }, fileBefore, name }) => {
-        const annotations = cluster.isServerSide
-          ? {}
-          : { [LAST_APPLIED]: JSON.stringify(fileOf(fileBefore)) };
-        return {
-          name,
-          resources,
-          spec,
-          own,
-          metadata: { labels, annotations },
-        };
-      },
-    ),
-    file,
+    exported: xrs.map(({ before: { labels, own, resources, spec }, name }) => ({
+      name,
+      resources,
+      spec,
+      own,
+      metadata: { labels },
+    })),
+    file: fileAfter === null ? listOf([]) : file,
+    deployedFile: lacksDeployedFile ? listOf([]) : fileOf(fileBefore),
+    flags: hasZones ? `--target function-zones=127.0.0.1:${port}` : "",
     xrs: pr.listing === "first" ? "git.yaml xrs.yaml" : undefined,
     xrd: pr.omitsXrd && !pr.xrd ? null : definitionOf(xrd.fields, choices),
   };
@@ -311,11 +348,12 @@ function jobFor({ deployed, edited, xrd, xrs }, cluster, pr) {
 describe.skipIf(missingTool("go"))("a generated pull request", () => {
   const { gate } = usePullRequests();
 
-  it("that loses a resource does not pass the gate, and most harmless ones do", async () => {
+  it("that loses a resource or stops an XR does not pass the gate, and most harmless ones do", async () => {
+    const { port } = await serve(composeZones);
     const counts = {
       harmless: 0,
       harmlessPassed: 0,
-      losses: 0,
+      harmful: 0,
       assumedAway: 0,
     };
 
@@ -324,21 +362,21 @@ describe.skipIf(missingTool("go"))("a generated pull request", () => {
         const outcome = simulate(cluster, pr);
         fc.pre(outcome.xrs.every(({ before }) => before.revision));
 
-        const { code, stderr, stdout } = await gate(
-          jobFor(outcome, cluster, pr),
-        );
+        const { code, stderr, stdout } = await gate(jobFor(outcome, pr, port));
 
-        const losing = outcome.xrs.filter(({ isLoss }) => isLoss);
-        if (losing.length > 0) {
-          counts.losses++;
+        const harmed = outcome.xrs.filter(
+          ({ isLoss, isStopped }) => isLoss || isStopped,
+        );
+        if (harmed.length > 0) {
+          counts.harmful++;
           if (code !== 0) return;
           counts.assumedAway++;
-          for (const xr of losing)
+          for (const xr of harmed)
             expect(
-              isAssumedAway(xr, cluster, outcome.deployed),
-              `${xr.name} loses a resource:\n${stdout}${stderr}`,
+              isAssumedAway(xr, outcome.deployed),
+              `${xr.name} is harmed:\n${stdout}${stderr}`,
             ).toBe(true);
-        } else if (outcome.xrs.every(({ after }) => after.revision)) {
+        } else {
           counts.harmless++;
           if (code === 0) counts.harmlessPassed++;
         }
@@ -346,8 +384,8 @@ describe.skipIf(missingTool("go"))("a generated pull request", () => {
       { seed: SEED, numRuns: RUNS },
     );
 
-    expect(counts.losses).toBeGreaterThan(RUNS / 5);
-    expect(counts.assumedAway).toBeLessThan(counts.losses / 10);
+    expect(counts.harmful).toBeGreaterThan(RUNS / 5);
+    expect(counts.assumedAway).toBeLessThan(counts.harmful / 10);
     expect(counts.harmlessPassed).toBeGreaterThan(counts.harmless / 2);
   }, 1_800_000);
 });

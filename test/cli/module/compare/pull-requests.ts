@@ -9,8 +9,6 @@ import {
   xrdOf,
 } from "./pipelines.js";
 
-export const LAST_APPLIED = "kubectl.kubernetes.io/last-applied-configuration";
-
 const CACHE = { when: "metadata.labels.cached", compose: "cache" };
 export const MODULES = {
   full: moduleStep("db", [
@@ -59,6 +57,7 @@ export const FIELDS = {
   replica: BOOLEAN,
   size: { type: "string" },
   tier: { type: "string", default: "basic" },
+  zones: { type: "array", items: { type: "string" } },
 };
 
 /** @param choices fields of the XRD's spec, such as `enforcedCompositionRef` */
@@ -67,7 +66,10 @@ export function definitionOf(fields: object = FIELDS, choices: object = {}) {
   return { ...xrd, spec: { ...xrd.spec, ...choices } };
 }
 
-/** The file of the XR `a/shop`. */
+/**
+ * The file of the XR `a/shop`.
+ * @param own its `spec.crossplane`; null omits that
+ */
 export const fileOf = ({
   labels = {},
   own = {},
@@ -76,7 +78,7 @@ export const fileOf = ({
 } = {}) =>
   xr(
     "a/shop",
-    { ...spec, crossplane: own },
+    { ...spec, crossplane: own ?? undefined },
     { uid: undefined, labels, ...metadata },
   );
 
@@ -96,23 +98,33 @@ export function usePullRequests() {
    * Runs the gate.
    * @param exported as for `writeExport`
    * @param file the object in `git.yaml`, if the job lists one
+   * @param deployedFile likewise in `deployed-git.yaml`, for `--deployed-xrs`
    */
   function gate({
     deployed,
     edited = deployed,
     exported,
     file = undefined,
+    deployedFile = undefined,
     xrd = definitionOf(),
     xrs = file === undefined ? "xrs.yaml" : "xrs.yaml git.yaml",
+    deployedXrs = deployedFile === undefined ? null : "deployed-git.yaml",
+    observed = "observed.yaml",
     flags = "",
   }) {
     write("deployed.yaml", compositionsOf(deployed));
     write("edited.yaml", compositionsOf(edited));
     writeExport(...exported);
     if (file !== undefined) write("git.yaml", file);
+    if (deployedFile !== undefined) write("deployed-git.yaml", deployedFile);
     if (xrd !== null) write("xrd.yaml", xrd);
+    const optional = [
+      deployedXrs !== null && `--deployed-xrs ${deployedXrs}`,
+      observed !== null && `-o ${observed}`,
+      xrd !== null && "--xrd xrd.yaml",
+    ].filter(Boolean);
     return compare(
-      `${flags} --xrs ${xrs} --composition deployed.yaml --new-composition edited.yaml -o observed.yaml${xrd === null ? "" : " --xrd xrd.yaml"} --allow-changes`,
+      `${flags} --xrs ${xrs} --composition deployed.yaml --new-composition edited.yaml ${optional.join(" ")} --allow-changes`,
     );
   }
   return { ...workspace, gate };

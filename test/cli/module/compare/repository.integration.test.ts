@@ -102,7 +102,11 @@ describe.skipIf(missingTool("go"))("module compare of a repository", () => {
     it.each([
       ["an unchanged Composition", {}, "--allow-changes"],
       ["an edit of another one", QUEUES, "--allow-changes --xrs queue.yaml"],
-      ["an XR that Git replaces", {}, "--allow-changes --xrs shop.yaml"],
+      [
+        "an XR that Git replaces",
+        {},
+        "--allow-changes --xrs shop.yaml --deployed-xrs shop.yaml",
+      ],
       ["a comparison that is no gate", {}, ""],
     ])(
       "is inconclusive for an exported kind that it does not define, with %s",
@@ -335,7 +339,7 @@ note: the Composition "spare" is edited, and no XR was compared for it
       expectReport(
         await gate({ buckets: null }),
         2,
-        /expected one Composition buckets/u,
+        /lacks its Composition "buckets"/u,
       );
       writeExport();
       expectReport(

@@ -216,7 +216,10 @@ describe.skipIf(missingTool("go"))("the gate on an edited XRD", () => {
     const FROM_GIT = { uid: undefined };
     function gateWithCopy(xrd, spec, metadata, files = "--xrs copy.yaml") {
       write("copy.yaml", xr("a/shop", spec, metadata));
-      return gate(xrd, `${GATE} ${files}`);
+      write("deployed.yaml", xr("a/shop", SHOP.spec, FROM_GIT));
+      const deployed =
+        metadata === FROM_GIT ? "--deployed-xrs deployed.yaml" : "";
+      return gate(xrd, `${GATE} ${files} ${deployed}`);
     }
 
     it.each([
