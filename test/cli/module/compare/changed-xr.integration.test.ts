@@ -344,21 +344,14 @@ describe.skipIf(missingTool("go"))("the gate", () => {
         after: { spec: { size: null } },
         xrd: null,
       },
+      {
+        name: "selects the label that the release adds to its current Composition",
+        after: { own: selects("stable") },
+        edits: { shop: { steps: shop, labels: { channel: "stable" } } },
+      },
       { name: "only pauses the XR", after: PAUSED },
     ])("passes a file that $name", async (situation) => {
       expectReport(await pullRequest({ ...situation, shop }), 0, "the same");
-    });
-
-    it("counts a selector for the label that the release adds as a promotion", async () => {
-      const selecting = (steps) =>
-        pullRequest({
-          shop: steps,
-          after: { own: selects("stable") },
-          edits: { shop: { steps, labels: { channel: "stable" } } },
-        });
-
-      expectReport(await selecting(shop), 2, "the new labels move it");
-      expectReport(await selecting([full, ready]), 0, "the same");
     });
   });
 

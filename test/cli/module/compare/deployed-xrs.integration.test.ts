@@ -3,7 +3,13 @@ import { describe, expect, it } from "vitest";
 
 import { xr } from "../../../support/buckets.js";
 import { missingTool } from "../../../support/tools.js";
-import { expectReport, listOf, moduleStep, synced } from "./pipelines.js";
+import {
+  compositionOf,
+  expectReport,
+  listOf,
+  moduleStep,
+  synced,
+} from "./pipelines.js";
 import {
   CONTAINERS,
   fileOf,
@@ -26,7 +32,7 @@ const LACKS_FILE = "--deployed-xrs lacks its file";
 const ALL_LOST = /backup.*removed[^]*delete 2/u;
 
 describe.skipIf(missingTool("go"))("the gate", () => {
-  const { gate, write } = usePullRequests();
+  const { compare, gate, write } = usePullRequests();
 
   /**
    * By default, the XR `shop` has a database and a backup, and its file is unchanged.
@@ -489,6 +495,30 @@ describe.skipIf(missingTool("go"))("the gate", () => {
       2,
       "it is new, and its Composition is not among the inputs",
     );
+  });
+
+  it("runs the first XR of a kind that the pull request adds", async () => {
+    const first = { ...fileOf(), kind: "XQueue" };
+    const adding = (rule) => {
+      const added = compositionOf([moduleStep("db", [rule])], {}, "queues");
+      const compositeTypeRef = {
+        apiVersion: first.apiVersion,
+        kind: first.kind,
+      };
+      write("apis/queues.yaml", {
+        ...added,
+        spec: { ...added.spec, compositeTypeRef },
+      });
+      write("apis/shop.yaml", compositionOf([full], {}, "shop"));
+      write("first.yaml", first);
+      return compare(
+        "--xrs xrs.yaml first.yaml --composition deployed.yaml --new-composition apis -o observed.yaml --allow-changes",
+      );
+    };
+    await pullRequest();
+
+    expectReport(await adding({ fatal: "no way" }), 1, /XQueue\S+ +fails/u);
+    expectReport(await adding({ compose: "db" }), 0, /XQueue\S+ +the same/u);
   });
 
   describe("for a Manual XR", () => {

@@ -1,4 +1,6 @@
 /** Reads `--deployed-xrs`, and pairs each XR with its file from before the pull request. */
+import { isDeepStrictEqual } from "node:util";
+
 import { escaped } from "../../../../../common/errors.js";
 import { ConfigError } from "../../../../../config/config.js";
 import { identityOf, storedUid } from "../../../../crossplane/kinds.js";
@@ -23,7 +25,7 @@ export type Deployed =
 export interface DeployedXrs {
   /** Finds the deployed file of an XR, or that of its claim. */
   readonly deployedOf: (xr: NamedXr) => Deployed;
-  /** The files that have no export. */
+  /** The edited or deleted files that have no export. */
   readonly unexported: readonly KubernetesObject[];
 }
 
@@ -60,9 +62,16 @@ export async function readDeployedXrs(
       : { kind: "file", file: earlier.file };
   }
 
+  const listed = new Map(
+    xrs.map(({ xr }) => [identityOf(xr.object), xr.object]),
+  );
   const unexported = files
     .map(({ file }) => file)
-    .filter(({ object }) => !exported.has(identityOf(object)));
+    .filter(({ object }) => !exported.has(identityOf(object)))
+    .filter(
+      ({ object }) =>
+        !isDeepStrictEqual(object, listed.get(identityOf(object))),
+    );
   return { deployedOf, unexported };
 }
 

@@ -58,7 +58,8 @@ export async function pipelineSamples(
     ...subject,
     heldReason,
     isMoved: move !== null,
-    isPromoted,
+    // An XR that gains a selector together with its label already runs this pipeline.
+    isPromoted: isPromoted && !shared.isCurrent(found, composition, true),
   };
   if (hold !== null && !isComparedDespite(hold, compared, shared))
     return isChanged(subject) && hold.cause !== "idle"

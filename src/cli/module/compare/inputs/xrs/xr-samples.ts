@@ -48,16 +48,19 @@ export async function samplesOf(
   given: GivenXr,
   shared: Shared,
 ): Promise<readonly SampleResult[]> {
-  const { files, options, types } = shared;
+  const { files, newCompositions, options, types } = shared;
   const { replaced } = given;
   // A switch from a server changes neither an XR nor an XRD.
   const mayChangeXr = serverOf(shared.compareContext.versions) === undefined;
-  if (!types.some((type) => isSameKind({ ...type }, given.xr.object)))
+  // The pull request may add a kind together with its first XR.
+  const isExported = storedUid((replaced ?? given.xr).object) !== "";
+  const added = isExported ? [] : (newCompositions ?? []);
+  const known = [...types, ...added.map((one) => candidateOf(one).type)];
+  if (!known.some((type) => isSameKind({ ...type }, given.xr.object)))
     return mayChangeXr ? otherKindResults(given, files) : [OTHER_COMPOSITION];
   const type = describeType(given.xr);
   if (options.xrd !== undefined && files.definition === null) {
-    const { object } = replaced ?? given.xr;
-    if (mayChangeXr && storedUid(object) !== "" && !isDeleting(object))
+    if (mayChangeXr && isExported && !isDeleting((replaced ?? given.xr).object))
       return [
         unusable(
           `--xrd does not define ${type}, and deleting an XRD deletes all its XRs: pass that XRD too, or delete the XRs first`,
