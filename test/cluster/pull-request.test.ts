@@ -1,5 +1,13 @@
-/** Crossplane does what the gate of docs/rolling-out.md plans for a pull request on a Composition. */
-import { afterAll, beforeAll, describe, expect, it, vi } from "vitest";
+/** Crossplane does what the gate of docs/rolling-out.md plans for a pull request. */
+import {
+  afterAll,
+  afterEach,
+  beforeAll,
+  describe,
+  expect,
+  it,
+  vi,
+} from "vitest";
 
 import { codeBlock } from "../support/code-blocks.js";
 import { root } from "../support/committed-files.js";
@@ -22,7 +30,9 @@ const { sh, write } = createRepository("pull-request-repository");
 
 /** See test/guests/go-buckets/rules.go. */
 const NETWORK = [{ compose: "vpc" }, { context: { vpcId: "1" } }];
-const DNS = [{ when: "context.vpcId", compose: "zone" }];
+const DNS = [
+  { when: "context.vpcId", unless: "spec.script.internal", compose: "zone" },
+];
 const RELEASED_NETWORK = [
   { compose: "vpc", fields: { metadata: { labels: { version: "2" } } } },
   { unless: "spec.script.peered", context: { vpcId: "1" } },
@@ -38,9 +48,18 @@ function step(name: string, module: string, rules: object[]) {
   return { step: name, functionRef, input: { ...input, config: { rules } } };
 }
 
-/** Runs the guide's export and its gate for a Composition. */
-function plan() {
-  const gate = codeBlock("docs/rolling-out.md", "sh", "--new-composition");
+function zone(name: string, script: object) {
+  return {
+    apiVersion: API_VERSION,
+    kind: "XZone",
+    metadata: { name, namespace: NAMESPACE },
+    spec: { script },
+  };
+}
+
+/** Runs the guide's export, and the gate that contains `text`. */
+function plan(text = "--new-composition") {
+  const gate = codeBlock("docs/rolling-out.md", "sh", text);
   const output = sh(`
     export PATH=${root}/build/bin:$PATH XDG_CACHE_HOME=${inWorkspace("cache")}
     ${runOptions().insecureHost ? `export INSECURE_REGISTRY=${runOptions().insecureHost}` : ""}
@@ -63,6 +82,19 @@ function versions(): Record<string, string> {
       ],
     ),
   );
+}
+
+/** The failures and effects that a report plans for the existing XRs. */
+function plannedEvents(requests): string[] {
+  return requests
+    .filter(({ creation }) => !creation)
+    .flatMap(({ effects, resource, verdict }) => {
+      const xr = resource.split("/").at(-1);
+      return verdict === "fails"
+        ? [`fails ${xr}`]
+        : effects.map(({ action, name }) => `${action} ${xr}/${name}`);
+    })
+    .sort();
 }
 
 /** What has happened in the cluster, in the terms of a plan. */
@@ -92,18 +124,16 @@ beforeAll(async () => {
     step("dns", "rules-v1", DNS),
   ]);
   write("composition.yaml", compositionManifest("xzone"));
-  sh(`git add composition.yaml
+  const zones = Object.entries(SCRIPTS).map(([name, script]) =>
+    zone(name, script),
+  );
+  sh("mkdir apps");
+  for (const xr of zones) write(`apps/${xr.metadata.name}.yaml`, xr);
+  sh(`git add composition.yaml apps
     git commit --message "Add zones"
     git update-ref refs/remotes/origin/main HEAD`);
   createNamespace(NAMESPACE);
-  create(
-    ...Object.entries(SCRIPTS).map(([name, script]) => ({
-      apiVersion: API_VERSION,
-      kind: "XZone",
-      metadata: { name, namespace: NAMESPACE },
-      spec: { script },
-    })),
-  );
+  create(...zones);
   await vi.waitFor(() => {
     expect(list("xzones", "-n", NAMESPACE).filter(isSynced)).toHaveLength(4);
     expect(composedIn(NAMESPACE)).toHaveLength(8);
@@ -111,6 +141,39 @@ beforeAll(async () => {
 });
 afterAll(() => {
   kubectl(["delete", "namespace", NAMESPACE, "--timeout", "8m"]);
+});
+
+describe("a pull request on a repository with XRs", () => {
+  const gate = '--deployed-xrs "$deployed/apps"';
+  afterEach(() => void sh("git restore apps"));
+
+  it("passes the gate if it changes nothing", () => {
+    expect(plan(gate)).toMatchObject({
+      code: 0,
+      summary: { same: 8, total: 8 },
+    });
+  });
+
+  it("fails the gate if an edited file loses a resource", () => {
+    write("apps/plain.yaml", zone("plain", { internal: true }));
+
+    const { code, requests } = plan(gate);
+
+    expect(code).toBe(1);
+    expect(plannedEvents(requests)).toEqual(["delete plain/zone"]);
+  });
+
+  it("fails the gate with each resource of a deleted file", () => {
+    sh("rm apps/plain.yaml");
+
+    const { code, requests } = plan(gate);
+
+    expect(code).toBe(1);
+    expect(plannedEvents(requests)).toEqual([
+      "delete plain/vpc",
+      "delete plain/zone",
+    ]);
+  });
 });
 
 describe("a pull request on a pipeline of two modules", () => {
@@ -130,15 +193,7 @@ describe("a pull request on a pipeline of two modules", () => {
     const { code, requests } = plan();
     sh("kubectl apply --filename composition.yaml");
 
-    const planned = requests
-      .filter(({ creation }) => !creation)
-      .flatMap(({ effects, resource, verdict }) => {
-        const xr = resource.split("/").at(-1);
-        return verdict === "fails"
-          ? [`fails ${xr}`]
-          : effects.map(({ action, name }) => `${action} ${xr}/${name}`);
-      })
-      .sort();
+    const planned = plannedEvents(requests);
     expect(code).toBe(1);
     expect(planned).toEqual([
       "create mail/mx",
