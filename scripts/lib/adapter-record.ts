@@ -32,7 +32,7 @@ export async function readAdapterFiles(
 }
 
 /** The newest build that users received before 0.1.0. See docs/contributing/releasing.md. */
-export const NEWEST_UNTAGGED_BUILD = "b0a27f27";
+export const NEWEST_UNTAGGED_BUILD = "31691932";
 
 /** Returns the changelog's newest version or, before the first tag, the newest untagged build. */
 export function newestRelease(root: string): string {

@@ -71,10 +71,13 @@ def report(entry: str) -> str | None:
     code = server_code.find([each for each in packages if each.is_symlink()])
     files: list[str] = []
     lines: list[str] = []
+    remedy: list[str] = []
     for file in code.server_files(module, runner):
         text = code.sources[file].split("\n")
         try:
-            numbers = _Server(code, file, module, runner).other_lines()
+            server = _Server(code, file, module, runner)
+            numbers = server.other_lines()
+            remedy += server.remedy
             found = [f"{file}:{each}: {text[each - 1].strip()}" for each in numbers]
         except (RecursionError, SyntaxError, ValueError) as error:
             line, reason = getattr(error, "lineno", None), getattr(error, "msg", error)
@@ -92,6 +95,7 @@ def report(entry: str) -> str | None:
             "Repeat in module.py what the function needs of these lines. That includes "
             "any log redaction, because nothing compares a saved file with the server. "
             f"Save this as {Path('module.py').absolute()}:\n",
+            *remedy,
             entry,
             "# The module does not run these lines of the gRPC server:",
             *(f"# {line}" for line in lines),
@@ -113,6 +117,7 @@ class _Server:
         self.names = {name: name for name in _BUILTINS}
         self.functions: list[ast.FunctionDef] = []
         self.lines: set[int] = set()
+        self.remedy: list[str] = []
 
     def other_lines(self) -> list[int]:
         """Returns the numbers of the lines that are not plain."""
@@ -149,6 +154,7 @@ class _Server:
                     self.names[name] = meaning if is_kept else _UNKNOWN
         self.names[self.runner_class.rpartition(".")[2]] = self.runner_class
         self.lines |= main_guard.lost_lines(server, body)
+        self.remedy = main_guard.remedy(server, body, self.module)
         return server
 
     def _check(self, body: list[ast.stmt]) -> None:

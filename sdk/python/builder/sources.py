@@ -64,12 +64,17 @@ def stage(layout: Layout, folder: Path) -> Omitted:
             copy.parent.mkdir(parents=True, exist_ok=True)
             shutil.copy2(file, copy)
     foreign = _foreign_output()
-    local = selection.local | {Path(*file.parts[:2]) for file in foreign}
+    local = selection.local | {_output_entry(file) for file in foreign}
     omitted = [file for file in selection.omitted if not _is_own_output(file)]
     return Omitted(
         local=[prefix / file for file in sorted(local)],
         files=[prefix / file for file in omitted + foreign],
     )
+
+
+def _output_entry(file: Path) -> Path:
+    """Returns the entry of out/ that holds the file."""
+    return Path(*file.parts[:2])
 
 
 def _is_own_output(file: Path) -> bool:

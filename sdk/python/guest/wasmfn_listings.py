@@ -37,7 +37,7 @@ def _checked(list_folder: Callable[..., Any]) -> Any:
         if isinstance(path, str | bytes | os.PathLike):
             caller = _caller(sys._getframe().f_back)
             denial = _denial(os.path.abspath(os.fsdecode(path)), caller)
-            if denial and not caller.startswith(_SEARCHERS):
+            if denial:
                 wasmfn_denials.report(denial)
         return list_folder(path)
 
@@ -45,6 +45,8 @@ def _checked(list_folder: Callable[..., Any]) -> Any:
 
 
 def _denial(folder: str, caller: str) -> Denial | None:
+    if caller.startswith(_SEARCHERS):
+        return None
     names = wasmfn_build.MISSING_ENTRIES.get(folder, [])
     if caller == "pkgutil":
         # It looks only for modules and packages.

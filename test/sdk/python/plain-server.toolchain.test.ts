@@ -217,9 +217,8 @@ ${RUNNER}if __name__ == "__main__":
 
   describe("a main guard in the function's file", () => {
     /** The statement is line 7, and the top-level code line 5. */
-    const listedFor = (statement: string, topLevel = "") =>
-      listed({
-        "function/fn.py": `import os, sys
+    const filesWith = (statement: string, topLevel = "") => ({
+      "function/fn.py": `import os, sys
 from crossplane.function import runtime
 BACKUPS = None
 def compose(req): args = req.input; return BACKUPS, zone, json, args
@@ -228,7 +227,9 @@ if __name__ == "__main__":
     ${statement}
     runtime.serve(Runner())
 ${RUNNER}`,
-      });
+    });
+    const listedFor = (statement: string, topLevel = "") =>
+      listed(filesWith(statement, topLevel));
 
     it.each([
       'BACKUPS = os.getenv("BACKUPS", "daily")',
@@ -239,6 +240,30 @@ ${RUNNER}`,
       "def zone(): pass",
     ])("lists `%s`", async (statement) => {
       expect(await listedFor(statement)).toEqual(["function/fn.py:7"]);
+    });
+
+    it.each([
+      ['BACKUPS = os.getenv("BACKUPS", "daily")', "BACKUPS", "daily"],
+      ['BACKUPS: str = "a"; BACKUPS += "b"', "BACKUPS", "ab"],
+      ['if sys.argv[1:]: BACKUPS = "daily"', "BACKUPS", "None"],
+      ['zone, BACKUPS = "eu", 1', "zone", "eu"],
+      ["import json", "json.__name__", "json"],
+      ["def zone(): return os.sep", "zone()", "/"],
+    ])("repeats `%s` in the printed file", async (statement, global, want) => {
+      const { run } = open({
+        ...filesWith(statement),
+        "crossplane/function/runtime.py": "",
+      });
+
+      await run(
+        `${CHECK} | sed '1,/Save this as/d' >saved && mv saved module.py`,
+      );
+
+      expect(
+        await run(
+          `python3 -B -c 'import module, function.fn; print(function.fn.${global})'`,
+        ),
+      ).toBe(`${want}\n`);
     });
 
     it.each([

@@ -658,6 +658,21 @@ describe("sdk/typescript/conversion: a function on the official SDK", () => {
       ]);
     });
 
+    it("sends the new body with reused headers, as Node.js does", async () => {
+      const input = { probe: "replaceBodies", url: `${servers.http}/echo` };
+      const egress = openLoopback(rigs, servers.http);
+
+      const received = await probes.inModule(input, { egress });
+
+      expect(received).toEqual(await probes.inNode(input));
+      expect([...new Set(received)]).toEqual([
+        "uvwxyz",
+        "ab",
+        "longer text",
+        "",
+      ]);
+    });
+
     it("leaves a response compressed for the AWS SDK", async () => {
       const input = { probe: "readAsAwsSdk", url: `${servers.http}/gzip` };
       const egress = openLoopback(rigs, servers.http);

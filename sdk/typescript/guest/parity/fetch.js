@@ -48,6 +48,8 @@ wrap(globalThis, "fetch", async (call, args) => {
   if (redirect !== "follow") request.headers.set("wasmfn-manual-redirect", "1");
   // The caller may accept Brotli.
   request.headers.delete("accept-encoding");
+  // Reused headers have the length of another body. The runtime sets its own.
+  request.headers.delete("content-length");
   // In Node.js, the AWS SDK does not use `fetch`, and returns a body as it is stored.
   const isAws = request.headers.has("amz-sdk-invocation-id");
 

@@ -18,7 +18,7 @@ wrap(SubtleCrypto.prototype, "importKey", async (call, args) => {
       "apis",
       `a module's Web Crypto lacks ${name}: use a JavaScript library`,
     );
-  // The engine misspells this use of an HMAC key.
-  const key = data?.use === "sig" ? { ...data, use: "sign" } : data;
-  return await call([format, key, algorithm, ...options]);
+  // In a JWK, the engine expects "sign" instead of "sig" in the member `use`.
+  const keyData = data?.use === "sig" ? { ...data, use: "sign" } : data;
+  return await call([format, keyData, algorithm, ...options]);
 });

@@ -145,8 +145,11 @@ try {
   signals() {
     const controller = new AbortController();
     const signal = AbortSignal.any([controller.signal]);
-    const before = [signal.aborted, AbortSignal.any([]).aborted];
-    signal.throwIfAborted();
+    const before = [
+      signal.aborted,
+      AbortSignal.any([]).aborted,
+      typeof signal.throwIfAborted(),
+    ];
     controller.abort("stop");
     try {
       signal.throwIfAborted();

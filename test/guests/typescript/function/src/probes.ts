@@ -160,6 +160,36 @@ export const probes: Record<string, Probe> = {
     }
     return results;
   },
+  /** Returns what the server received for each way to reuse headers with a body, or the error. */
+  async replaceBodies({ url }) {
+    const method = "POST";
+    const first = () => new Request(url, { method, body: "abcdef" });
+    const results = [];
+    for (const body of ["uvwxyz", "ab", "longer text", ""]) {
+      const { headers } = first();
+      for (const send of [
+        () => fetch(first(), { body }),
+        () => fetch(new Request(first(), { body })),
+        () => fetch(first().clone(), { body }),
+        () => fetch(first(), { body: new Blob([body]) }),
+        () => fetch(first(), { body, signal: new AbortController().signal }),
+        () =>
+          fetch(first(), {
+            body: new Blob([body]).stream(),
+            duplex: "half",
+          } as RequestInit),
+        () => fetch(url, { method, headers, body }),
+        () => fetch(url, { method, headers: [...headers], body }),
+        () =>
+          fetch(url, { method, headers: new Response("abcdef").headers, body }),
+        async () => new Response(body, await fetch(first())),
+        async () => new Request(first(), { body }),
+      ])
+        results.push(await send().then((each) => each.text(), String));
+    }
+    const withoutBody = await fetch(url, { headers: first().headers });
+    return [...results, await withoutBody.text()];
+  },
   assertions() {
     console.assert(true, "true");
     console.assert(false, "false");
