@@ -45,13 +45,13 @@ describe("docs/links", () => {
     expect(pages.filter((page) => !listed.includes(page))).toEqual([]);
   });
 
-  it("links to the older upgrade steps only from the upgrade page", () => {
+  it("links to the older upgrade steps only from the upgrade page, and where a module needs one", () => {
     const older = "docs/upgrading/older-builds.md";
     const linking = committedFiles()
       .filter((file) => file.endsWith(".md") && file !== older)
       .filter((file) => linksOf(file).some(({ target }) => target === older));
 
-    expect(linking).toEqual(["docs/upgrading.md"]);
+    expect(linking).toEqual(["docs/sandbox.md", "docs/upgrading.md"]);
   });
 });
 
