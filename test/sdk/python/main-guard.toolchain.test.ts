@@ -1,6 +1,6 @@
 import { expect, it } from "vitest";
 
-import { CLI } from "../../support/harness/command.js";
+import { CLI, shell } from "../../support/harness/command.js";
 import { project } from "../../support/harness/workspace.js";
 import {
   missingPythonTools,
@@ -31,26 +31,26 @@ if __name__ == "__main__":
 it.skipIf(missingPythonTools())(
   "a module with the printed remedy for a main guard composes what its server does",
   async () => {
-    const { dir, run } = project(
-      {
-        "shop/requirements.txt": "crossplane-function-sdk-python\n",
-        "shop/main.py": MAIN,
-        "xr.yaml":
-          "apiVersion: example.org/v1\nkind: Shop\nmetadata: {name: a, namespace: b}\n",
-      },
-      SHARED_CACHE,
-    );
+    const { dir, run } = project({
+      "shop/requirements.txt": "crossplane-function-sdk-python\n",
+      "shop/main.py": MAIN,
+      "xr.yaml":
+        "apiVersion: example.org/v1\nkind: Shop\nmetadata: {name: a, namespace: b}\n",
+    });
     const inShop = (command: string) => run(`cd shop && ${command}`);
     async function resourcesOf(target: string) {
-      await inShop(
+      const { code, output } = await shell(
         `${CLI} module run ${target} --xr ../xr.yaml --output json >../result.json`,
+        `${dir}/shop`,
+        SHARED_CACHE,
       );
+      expect(code, output).toBe(0);
       return JSON.parse(await run("cat result.json")).resources;
     }
 
     const stop = await inShop(`${CLI} module init . 2>&1 | tee ../stop.txt`);
     await inShop(
-      `sed '1,/Save this as/d' ../stop.txt >module.py && ${CLI} module init .`,
+      `sed '1,/Save this as/d; /^module init:/d' ../stop.txt >module.py && ${CLI} module init .`,
     );
     await skipBytecodePass(`${dir}/shop`, ".venv-module");
     await inShop("./build");
