@@ -69,6 +69,7 @@ describe("docs/commands", () => {
   it("the README has the migration guide's commands, which other tests run", () => {
     const { build, compare, push } = migrationCommands({
       " --env WORKSPACE=payments": "",
+      "go run .": "go run -tags http2legacy .",
     });
 
     expect(textOf("README.md")).toContain(`${build}${compare}${push}\`\`\``);
