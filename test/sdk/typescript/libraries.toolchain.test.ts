@@ -124,7 +124,7 @@ describe("a TypeScript function with cdk8s, zod, Handlebars, pino and the AWS SD
     const registry = await new PushRegistry(new Store(), null).listen();
     onTestFinished(() => registry.close());
     const compare = COMPARE.replace(
-      "go run .",
+      "go run -tags http2legacy .",
       "npm run build && node dist/main.js",
     );
     const push = PUSH.replace(
